@@ -10,10 +10,16 @@ export interface Echo {
   close(): void;
 }
 
-/** Starts the program with the usual priority. Call it before this process changes its own. */
-export async function startEcho(): Promise<Echo> {
+/**
+ * Starts the program with the usual priority. Call it before this process changes its own.
+ * @param file before each answer the program writes 4 KiB durably to this new file
+ */
+export async function startEcho(file?: string): Promise<Echo> {
   const port = await freePort();
-  const program = await startHelper(compile('echo'), [String(port)]);
+  const program = await startHelper(compile('echo'), [
+    String(port),
+    ...(file === undefined ? [] : [file]),
+  ]);
   const stop = atExit(() => program.kill());
   const socket = connect(port, '127.0.0.1');
   await once(socket, 'connect');

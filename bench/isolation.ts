@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { connect, type Database } from '../packages/client/src/index.ts';
 import { setThreadPriority } from '../src/server/process/thread-priority.ts';
@@ -110,13 +111,14 @@ export async function measureIsolation(options: IsolationOptions): Promise<void>
     flags: ['--log-level', 'error', '--statement-timeout', '0'],
   });
   const echo = await startEcho();
+  const disk = await startEcho(join(directoryUntilExit(), 'file'));
   // The servers have the usual priority: they run already.
   setThreadPriority(CLIENT_PRIORITY);
   const databases = await Promise.all(
     [large, large, small, small].map((name) => open(daemon, name)),
   );
   const [long, own, other, writer] = databases as [Database, Database, Database, Database];
-  const requests = new SmallRequests({ own, other, writer, echo });
+  const requests = new SmallRequests({ own, other, writer, echo, disk });
   try {
     for (const database of [long, other]) {
       await database.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)');
@@ -134,6 +136,7 @@ export async function measureIsolation(options: IsolationOptions): Promise<void>
     throw error;
   } finally {
     echo.close();
+    disk.close();
     await daemon.kill();
   }
   process.stdout.write(
@@ -178,6 +181,7 @@ const head = [
   'read, other database',
   'write, other database',
   'a program that only answers',
+  'one that writes 4 KiB first',
 ];
 
 const sort = `CREATE TABLE s AS ${numbers(10_000_000)} SELECT max(i) AS m FROM (SELECT i FROM n ORDER BY i % 1009, -i LIMIT 9999999)`;

@@ -7,7 +7,7 @@ const PAUSE_MS = 2;
 /** The title of the measurement that all others are compared with. */
 export const nothing = 'nothing else';
 
-const kinds = ['readLarge', 'readSmall', 'writeSmall', 'echo'] as const;
+const kinds = ['readLarge', 'readSmall', 'writeSmall', 'echo', 'disk'] as const;
 
 /** Milliseconds, by the kind of the small request. */
 type Times = Readonly<Record<(typeof kinds)[number], number[]>>;
@@ -26,6 +26,8 @@ export interface SmallClients {
   readonly writer: Database;
   /** For comparison: how long the machine makes any server wait. */
   readonly echo: Echo;
+  /** The same for a program that writes to the disk before it answers. */
+  readonly disk: Echo;
 }
 
 /** Measures small requests while the same server does something else. */
@@ -54,8 +56,8 @@ export class SmallRequests {
 
   /** The same, without a measurement. */
   async send(work: () => Promise<unknown>): Promise<Times> {
-    const { echo, other, own, writer } = this.#clients;
-    const times: Times = { readLarge: [], readSmall: [], writeSmall: [], echo: [] };
+    const { disk, echo, other, own, writer } = this.#clients;
+    const times: Times = { readLarge: [], readSmall: [], writeSmall: [], echo: [], disk: [] };
     let working = true;
     const repeat = async (list: number[], small: () => Promise<unknown>): Promise<void> => {
       while (working) {
@@ -71,6 +73,7 @@ export class SmallRequests {
       repeat(times.readSmall, () => other.query(select).all()),
       repeat(times.writeSmall, () => writer.exec("INSERT INTO t(v) VALUES ('small')")),
       repeat(times.echo, () => echo.ask()),
+      repeat(times.disk, () => disk.ask()),
     ];
     await work();
     working = false;

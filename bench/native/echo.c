@@ -1,9 +1,12 @@
 /*
- * The least that a server can do: echo PORT
+ * The least that a server can do: echo PORT [FILE]
  *
- * Sends back what its only client sends. When this takes long, the machine is the reason: the program waits for a processor.
+ * Sends back what its only client sends. With a file it first writes 4 KiB durably to it. When this takes long, the machine is the reason: the
+ * program waits for a processor or for the disk.
  */
+#define _GNU_SOURCE
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,9 +21,26 @@ static void must(int works, const char *what)
 	exit(1);
 }
 
+enum { page = 4096, pages = 1024 };
+
+/* Opens a file that has its whole length, as a log has: a write changes nothing but the content. */
+static int prepare(const char *path)
+{
+	static char zeros[page] __attribute__((aligned(page)));
+	int file = open(path, O_RDWR | O_CREAT | O_DIRECT, 0600);
+	must(file >= 0, path);
+	for (int i = 0; i < pages; i++) must(pwrite(file, zeros, page, (off_t)i * page) == page, path);
+	must(fsync(file) == 0, path);
+	close(file);
+	file = open(path, O_WRONLY | O_DIRECT | O_DSYNC);
+	must(file >= 0, path);
+	return file;
+}
+
 int main(int count, char **arguments)
 {
-	must(count == 2, "usage: echo PORT");
+	must(count == 2 || count == 3, "usage: echo PORT [FILE]");
+	int file = count == 3 ? prepare(arguments[2]) : -1;
 	prctl(PR_SET_PDEATHSIG, SIGTERM);
 	struct sockaddr_in address = { .sin_family = AF_INET, .sin_port = htons(atoi(arguments[1])) };
 	address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -33,7 +53,11 @@ int main(int count, char **arguments)
 	int client = accept(listener, NULL, NULL);
 	must(client >= 0, "accept");
 	setsockopt(client, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-	char bytes[4096];
-	for (ssize_t size; (size = read(client, bytes, sizeof bytes)) > 0;) must(write(client, bytes, size) == size, "write");
+	static char bytes[page] __attribute__((aligned(page)));
+	ssize_t size;
+	for (int i = 0; (size = read(client, bytes, page)) > 0; i++) {
+		if (file >= 0) must(pwrite(file, bytes, page, (off_t)(i % pages) * page) == page, "pwrite");
+		must(write(client, bytes, size) == size, "write");
+	}
 	return 0;
 }
