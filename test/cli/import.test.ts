@@ -142,8 +142,16 @@ t.test('an interrupted import leaves nothing behind', async (t) => {
     },
   );
   await t.rejects(loading);
-  const { err } = await dqlited(['dump', '--from', daemon.address, 'interrupted', file('no')]);
-  t.match(err, /does not exist/);
+  // The server has an empty database for the client until it notices that the connection is closed.
+  let attempts = 0;
+  await until(
+    async () => {
+      const copy = file(`no-${++attempts}`);
+      const { err } = await dqlited(['dump', '--from', daemon.address, 'interrupted', copy]);
+      return /does not exist/.test(err);
+    },
+    () => 'the server forgets the database',
+  );
 });
 
 t.test('followers and restarted servers have the same content', async (t) => {
