@@ -63,6 +63,7 @@ const gateway = new Gateway({
     run: () => {
       throw new Error('a statement took long');
     },
+    wasLong: () => false,
   },
 });
 consensus.lead();

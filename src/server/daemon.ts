@@ -195,9 +195,8 @@ export class Daemon {
         report: async (proposal) =>
           this.#duties.comparison.addTo(await built.entry.report(proposal)),
       }),
-      onAudit: access.onAudit,
-      identify: access.identifyUser,
-      logIn: access.logIn,
+      ...{ onAudit: access.onAudit, identify: access.identifyUser, logIn: access.logIn },
+      longWork: built.longWork,
       onSlowStatement: (statement) => {
         slowStatements.add(statement);
         logger.warn({ ...statement }, 'slow statement');

@@ -57,7 +57,7 @@ export class RequestPractice {
       clock: nodeClock,
       // No statement moves: on a busy machine each of them may take long.
       limits: { ...defaultSessionLimits, budgetMs: Number.POSITIVE_INFINITY },
-      sqlThreads: { run: () => never() },
+      sqlThreads: { run: () => never(), wasLong: () => false },
       engine: createEngine(store),
       replaceEngine: never,
       server: { id: self, failureDomain: 0n },

@@ -5,7 +5,7 @@ import { Daemon } from './daemon.ts';
 import { createLogger } from './observe/logging.ts';
 import { collectWhenIdle } from './process/idle-garbage.ts';
 import { logNodeWarnings } from './process/node-warnings.ts';
-import { lowerThreadsOfV8, wakeSoon } from './process/prompt-threads.ts';
+import { lowerThreadsOfV8 } from './process/prompt-threads.ts';
 import { type ServiceManager, serviceManager } from './process/service-manager.ts';
 import { StartFailure } from './process/start-failure.ts';
 import type { Config } from './settings/config.ts';
@@ -32,7 +32,6 @@ const WATCHDOG_PERIODS = 2;
 export async function runDaemon(config: Config, options: RunOptions): Promise<void> {
   // The C library keeps memory that was freed.
   collectWhenIdle({ after: () => loadNativeAddon().addon?.releaseFreeMemory() });
-  wakeSoon();
   lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
   logNodeWarnings(logger);

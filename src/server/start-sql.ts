@@ -11,6 +11,7 @@ import { practiseRequests } from './request-practice.ts';
 import type { Config } from './settings/config.ts';
 import { sqlThreadCreator } from './sql/create-sql-thread.ts';
 import { compileEngine, loadEngine } from './sql/engine-loader.ts';
+import { MainThreadPriority } from './sql/main-thread-priority.ts';
 
 /** SQLite of one server. */
 export interface StartedSql {
@@ -20,6 +21,7 @@ export interface StartedSql {
   readonly createEngine: () => Engine;
   /** Run long statements. */
   readonly sqlThreads: ThreadPool;
+  readonly longWork: MainThreadPriority;
   /** See `practiseRequests`. */
   readonly practise: () => Promise<void>;
 }
@@ -36,14 +38,17 @@ interface SqlParts {
 export function startSql(config: Config, { directory, logger, store }: SqlParts): StartedSql {
   const compiled = compileEngine(config.engine);
   const limits = engineLimits(config);
+  const longWork = new MainThreadPriority();
   const createEngine = (): Engine => loadEngine(compiled, limits)(store);
   return {
     engine: createEngine(),
     createEngine,
+    longWork,
     sqlThreads: new ThreadPool({
       createThread: sqlThreadCreator(
         { engine: compiled, limits, pageLimits: store.limits, directory },
         logger,
+        longWork,
       ),
       clock: nodeClock,
       store,

@@ -1,4 +1,5 @@
 import t, { type Test } from 'tap';
+import type { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
 import { request } from '../support/wire.ts';
 import { Harness, type HarnessOptions, show } from './harness.ts';
 
@@ -138,3 +139,16 @@ function tests(t: Test, otherEngine: boolean): void {
     },
   );
 }
+
+t.test('a write without parameters that took long the last time begins on a thread', async (t) => {
+  const harness = new Harness({ moving: 'long' });
+  const client = await harness.open();
+  await client.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, v)');
+  const pool = harness.pool as ThreadPool;
+  pool.wasLong = () => true;
+  t.equal(await client.exec('INSERT INTO t(v) VALUES (?)', 'a'), 'result 1 1');
+  t.equal(pool.size, 0, 'one with parameters begins on the main thread');
+  t.equal(await client.exec("INSERT INTO t(v) VALUES ('b')"), 'result 2 1');
+  t.not(pool.size, 0);
+  t.equal(await client.query('SELECT group_concat(v) FROM t'), 'a,b');
+});

@@ -2,13 +2,22 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { release } from 'node:os';
 import t from 'tap';
 import { loadNativeAddon } from '../../src/native/addon.ts';
+import { setThreadPriority } from '../../src/server/process/thread-priority.ts';
 import { daemonFor } from '../support/daemon.ts';
+import { until } from '../support/until.ts';
+import { handshake, request, WireConnection } from '../support/wire.ts';
+
+const endless =
+  'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n) SELECT count(*) FROM n';
 
 const [major = 0, minor = 0] = release().split('.').map(Number);
 const hasSlices =
   (major > 6 || (major === 6 && minor >= 12)) &&
   existsSync('/proc/self/sched') &&
   loadNativeAddon().addon !== undefined;
+
+/** Root may, but not in every container. */
+const mayRaise = hasSlices && setThreadPriority(-1) && setThreadPriority(0);
 
 t.test('threads that answer small requests come before those of V8', async (t) => {
   const daemon = await daemonFor(t);
@@ -33,16 +42,44 @@ t.test(
   },
 );
 
-/** The threads of a process in the order of their start, as the kernel schedules them. */
+t.test(
+  'the main thread goes before all others while a long statement runs',
+  { skip: mayRaise ? false : 'this system lets no thread raise its priority' },
+  async (t) => {
+    const daemon = await daemonFor(t);
+    const { processId } = daemon;
+    const priority = () => scheduling(processId, processId).priority;
+    const main = () => `the main thread has the priority ${priority()}`;
+    const client = await WireConnection.connect(daemon.port);
+    client.send(Buffer.concat([handshake, request.open('db'), request.querySql(endless)]));
+    await until(() => priority() === -10, main);
+    const others = threadsOf(processId).slice(1);
+    t.ok(others.every((thread) => (thread.priority ?? 0) >= 0));
+    client.destroy();
+    await until(() => priority() === 0, main);
+  },
+);
+
+/** The threads of a process in the order of their start. */
 function threadsOf(processId: number) {
-  const tasks = `/proc/${processId}/task`;
-  return readdirSync(tasks)
+  return readdirSync(`/proc/${processId}/task`)
     .map(Number)
     .sort((a, b) => a - b)
-    .map((thread) => {
-      const fields = readFileSync(`${tasks}/${thread}/stat`, 'latin1').split(') ')[1]?.split(' ');
-      const scheduling = hasSlices ? readFileSync(`${tasks}/${thread}/sched`, 'latin1') : '';
-      const slice = /^se\.slice *: *(\d+)/m.exec(scheduling)?.[1];
-      return { priority: Number(fields?.[16]), slice: Number(slice) };
+    .flatMap((thread) => {
+      try {
+        return scheduling(processId, thread);
+      } catch {
+        // The thread has ended meanwhile.
+        return [];
+      }
     });
+}
+
+/** How the kernel schedules a thread. */
+function scheduling(processId: number, thread: number) {
+  const task = `/proc/${processId}/task/${thread}`;
+  const fields = readFileSync(`${task}/stat`, 'latin1').split(') ')[1]?.split(' ');
+  const details = hasSlices ? readFileSync(`${task}/sched`, 'latin1') : '';
+  const slice = /^se\.slice *: *(\d+)/m.exec(details)?.[1];
+  return { priority: Number(fields?.[16]), slice: Number(slice) };
 }

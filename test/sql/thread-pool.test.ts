@@ -114,6 +114,25 @@ class FakeThread {
   }
 }
 
+t.test('the pool knows which texts took long the last time', (t) => {
+  const bench = new Bench(1);
+  const text = { sql: Buffer.from('VACUUM') };
+  t.notOk(bench.pool.wasLong(text));
+  for (const [ms, wasLong] of [
+    [100, true],
+    [10, false],
+  ] as const) {
+    bench.run('VACUUM');
+    bench.startAll();
+    bench.clock.after(ms, () => {});
+    bench.clock.runNext(Number.POSITIVE_INFINITY);
+    bench.busy[0]?.finish();
+    t.equal(bench.pool.wasLong(text), wasLong, `${ms} ms`);
+    t.notOk(bench.pool.wasLong({ sql: Buffer.from('VACUUM t') }));
+  }
+  t.end();
+});
+
 t.test('one client cannot use all threads', (t) => {
   const bench = new Bench(8);
   for (let i = 0; i < 20; i++) bench.run('greedy');

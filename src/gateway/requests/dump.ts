@@ -14,21 +14,25 @@ import { waitFor } from '../waiting/waits.ts';
 const maxBodyBytes = 0xffff_ffff * wordBytes;
 
 /**
- * When a copy has used the main thread for this time, it leaves it alone for as long. A thread that always works gets no processor at once when
- * others want one, too, and then all requests wait.
+ * When a copy has used the main thread for this time, it rests. A thread that always works gets no processor at once when others want one, too,
+ * and then all requests wait.
  */
 const restAfterMs = 1;
+
+/** The rest takes so many times as long as the work before it. `busy`: other requests have come meanwhile. */
+const restFactor = { busy: 4, idle: 1 } as const;
 
 /**
  * Sends the committed version of a database, as this server has it, as an SQLite file and an empty write-ahead log. The
  * version is pinned and sent as fast as the client reads it, without a copy in memory.
  */
 export function* dump(session: Session, { filename }: RequestOf<'dump'>): Steps {
-  const { machine } = session.shared;
+  const { longWork, machine } = session.shared;
   if (machine.restoring) throw DqliteError.of('busy');
   const replica = machine.replicas.get(filename);
   if (replica === undefined) throw DqliteError.of('databaseNotFound');
   const image = replica.database.pinCommitted();
+  longWork?.begin(image);
   try {
     writeHead(session, filename, image);
     yield* sendPages(session, image);
@@ -37,14 +41,16 @@ export function* dump(session: Session, { filename }: RequestOf<'dump'>): Steps 
     if (error instanceof DqliteError) session.end();
     else throw error;
   } finally {
+    longWork?.end(image);
     image.release();
   }
   writeTail(session, filename);
 }
 
 function* sendPages(session: Session, image: Image): Steps {
-  const { clock } = session.shared;
+  const { clock, times } = session.shared;
   let usedMs = 0;
+  let servedMs = times.phases.running;
   for (let first = 1; first <= image.pageCount; ) {
     const beganAt = clock.now();
     const slice = sliceOf(image, first);
@@ -53,7 +59,9 @@ function* sendPages(session: Session, image: Image): Steps {
     usedMs += clock.now() - beganAt;
     yield* session.sendPart(undefined);
     if (usedMs < restAfterMs) continue;
-    const restMs = usedMs;
+    const { running } = times.phases;
+    const restMs = usedMs * (running > servedMs ? restFactor.busy : restFactor.idle);
+    servedMs = running;
     yield* session.task.pause((waiter) => waitFor(clock, restMs, waiter), undefined);
     usedMs = 0;
   }

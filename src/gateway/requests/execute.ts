@@ -160,7 +160,7 @@ function runHere(
 ): void {
   try {
     open.threads.bind(statement, cursor, isLast);
-    open.threads.check();
+    open.threads.check(statement);
     const undoable = statement.columnCount > 0 && !statement.readOnly;
     if (undoable) open.savepoint.run(() => stepWithoutRows(statement));
     else stepWithoutRows(statement);

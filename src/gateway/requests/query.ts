@@ -167,7 +167,7 @@ function rowsOfWriteHere(
   const cursor = new ParameterCursor(parameters);
   try {
     open.threads.bind(statement, cursor, true);
-    open.threads.check();
+    open.threads.check(statement);
     const { maxReturningBytes } = session.shared.limits;
     let rows: Buffer | undefined;
     if (statement.columnCount === 0) statement.step();

@@ -7,6 +7,7 @@ import type { AuditEvent, Identity, Login } from '../ports/access.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import type { SessionLimits } from '../ports/limits.ts';
+import type { LongWork } from '../ports/long-work.ts';
 import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
 import type { SlowStatement } from '../ports/slow-statement.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
@@ -34,6 +35,8 @@ export interface SharedParts {
   readonly clientMemory: ClientMemory;
   /** Undefined: the main thread runs all statements to their end. */
   readonly sqlThreads?: SqlThreads | undefined;
+  /** Hears when a session sends a whole database. */
+  readonly longWork?: LongWork;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onAudit?: (event: AuditEvent) => void;
@@ -63,6 +66,7 @@ export class Shared {
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads | undefined;
+  readonly longWork: LongWork | undefined;
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
@@ -92,6 +96,7 @@ export class Shared {
     this.engine = parts.engine;
     this.clientMemory = parts.clientMemory;
     this.sqlThreads = parts.sqlThreads;
+    this.longWork = parts.longWork;
     this.onSlowStatement = parts.onSlowStatement;
     this.onAudit = parts.onAudit;
     this.logIn = parts.logIn;

@@ -138,8 +138,12 @@ export class ThreadAccess {
   }
 
   /** Call it after `start`, and when the parameters are bound. @throws MustMove when the statement cannot run here */
-  check(): void {
+  check(statement: Statement): void {
     if (this.log.isFull) throw new MustMove('the server remembers no more of the transaction');
+    // VACUUM works for milliseconds before SQLite asks whether it has to stop. Reads are too short to look for each of them.
+    const mayBeLong = !statement.readOnly && statement.parameterCount === 0;
+    if (mayBeLong && this.#canMove(statement) && this.#parts.sqlThreads?.wasLong(statement))
+      throw new MustMove('it took long the last time');
   }
 
   /** The running statement ends, or lets other sessions run. */

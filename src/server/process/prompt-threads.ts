@@ -13,10 +13,11 @@ const priorityOfV8 = 10;
 
 /**
  * This thread answers small requests. So it gets a processor soon after it wakes, also when other threads compute. Needs the addon, and
- * Linux 6.12 or newer.
+ * Linux 6.12 or newer. Threads that this one starts later have the usual time slice, and no higher priority than usual. Returns false when the
+ * system does not allow it.
  */
-export function wakeSoon(): void {
-  loadNativeAddon().addon?.setTimeSlice(shortestSliceMicroseconds);
+export function wakeSoon(): boolean {
+  return loadNativeAddon().addon?.setTimeSlice(shortestSliceMicroseconds) === true;
 }
 
 /**

@@ -5,6 +5,7 @@ import type { FromSqlThread, Job } from '../../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../../sql/thread/thread-pool.ts';
 import { endUse, newUse } from '../../vfs/temporary-space.ts';
 import { setThreadPriority } from '../process/thread-priority.ts';
+import type { MainThreadPriority } from './main-thread-priority.ts';
 import type { SqlThreadData } from './sql-worker.ts';
 import { statementPriority } from './statement-priority.ts';
 
@@ -21,6 +22,7 @@ const STACK_MIB = 4;
 export function sqlThreadCreator(
   data: Omit<SqlThreadData, 'turn'>,
   logger: Logger,
+  priority: MainThreadPriority,
 ): CreateSqlThread {
   const program = isSource
     ? new URL('./sql-worker.ts', import.meta.url)
@@ -42,20 +44,26 @@ export function sqlThreadCreator(
     worker.once('message', () => {
       worker.on('message', (message: FromSqlThread | number) => {
         if (typeof message === 'number') events.cannotRead(message);
-        else events.heard(message);
+        else {
+          if (message.type !== 'rows') priority.end(worker);
+          events.heard(message);
+        }
       });
       events.ready();
     });
     worker.on('error', (error) => logger.error({ err: error }, 'an SQL thread has failed'));
     worker.on('exit', () => {
+      priority.end(worker);
       endUse(temporaryUse);
       events.ended();
     });
     worker.unref();
     return {
       // The values of parameters may be long. They move to the thread without another copy.
-      post: (message) =>
-        worker.postMessage(message, message.type === 'run' ? [valuesOf(message.job)] : []),
+      post: (message) => {
+        if (message.type === 'run') priority.begin(worker);
+        worker.postMessage(message, message.type === 'run' ? [valuesOf(message.job)] : []);
+      },
       terminate: () => void worker.terminate(),
     };
   };

@@ -3,6 +3,7 @@ import type { Instant } from '../../base/ids.ts';
 import type { Database } from '../../vfs/database.ts';
 import type { Version } from '../../vfs/version.ts';
 import type { Wait, Waiter } from '../waiter.ts';
+import type { Text } from './known-texts.ts';
 import type { FromSqlThread, Job } from './messages.ts';
 
 /** A statement that takes too long for the main thread. See Job. */
@@ -18,6 +19,8 @@ export interface LongStatement
 /** Runs long statements beside the main thread. */
 export interface SqlThreads {
   run(statement: LongStatement): ThreadStatement;
+  /** The last statement with this text took so long that the next one should not stay on the main thread. */
+  wasLong(statement: Text): boolean;
 }
 
 /** A statement on an SQL thread, or the statements of an explicit transaction. */

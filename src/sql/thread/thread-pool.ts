@@ -3,9 +3,9 @@ import type { ErrorName } from '../../base/errors.ts';
 import type { Database } from '../../vfs/database.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { Spill } from '../../vfs/spilled-pages.ts';
+import { KnownTexts, type Text } from './known-texts.ts';
 import { type FromSqlThread, failure, type ToSqlThread } from './messages.ts';
 import { PooledThread } from './pooled-thread.ts';
-import { ShortTexts } from './short-texts.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from './sql-threads.ts';
 import { ThreadJob } from './thread-job.ts';
 import { Turns, TurnTaker } from './turns.ts';
@@ -76,7 +76,7 @@ export class ThreadPool implements SqlThreads {
   readonly #retired = new Set<PooledThread>();
   /** The thread that is not ready yet. */
   #starting: PooledThread | undefined;
-  readonly #shortTexts = new ShortTexts();
+  readonly #texts = new KnownTexts();
   /** Closes spill files whose pages were never published, because the client has gone. */
   readonly #unused = new FinalizationRegistry<Spill>((spill) =>
     this.#parts.store.memory.spilled.close(spill),
@@ -107,10 +107,14 @@ export class ThreadPool implements SqlThreads {
       stop: () => this.#stop(job),
       rollBack: () => this.#rollBack(job),
     });
-    job.isShort = this.#shortTexts.has(statement);
+    job.isShort = this.#texts.wasShort(statement);
     this.#queue.add(job);
     this.#dispatch(job);
     return job;
+  }
+
+  wasLong(statement: Text): boolean {
+    return this.#texts.wasLong(statement);
   }
 
   close(): void {
@@ -191,7 +195,7 @@ export class ThreadPool implements SqlThreads {
     const { id, stop } = job;
     const named = { number: this.#numberOf(database), name: database.name };
     const mayWrite = next.kind === 'write' || next.transaction !== undefined;
-    const wasShort = this.#shortTexts.has(next);
+    const wasShort = this.#texts.wasShort(next);
     const spill = mayWrite ? this.#spillFor(thread)?.file.descriptor : undefined;
     const changes = { ...thread.takeChanges(this.#parts.store), spill };
     const shared = database.shared(version);
@@ -275,7 +279,7 @@ export class ThreadPool implements SqlThreads {
   /** Remembers how long a statement has taken. */
   #remember({ statement }: PooledThread, { beganAt }: ThreadJob): void {
     if (statement === undefined || beganAt === undefined) return;
-    this.#shortTexts.ran(statement, this.#parts.clock.now() - beganAt);
+    this.#texts.ran(statement, this.#parts.clock.now() - beganAt);
   }
 
   /** The thread has no statement any more. */
