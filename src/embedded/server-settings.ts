@@ -160,6 +160,12 @@ export interface ServerSettings {
    */
   readonly forgetAfter?: number;
   /**
+   * Followers that a commit does not need get new entries this often, in milliseconds; 0: at once.
+   * A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to this time longer.
+   * Default: `10`
+   */
+  readonly followerBatchInterval?: number;
+  /**
    * A leader hands over leadership when its disk is slow for this time, in milliseconds; 0: never.
    * A disk is slow when an append to the log takes at least 5 ms, and at least four times as long as the quickest voter takes to answer. A server does this at most once a minute.
    * Default: `5000`

@@ -73,17 +73,17 @@ const entryHead: Kind<EntryHead> = {
  * a round are this number. The lower 48 bits are the round.
  */
 const roundMagic = 0x6471;
-/**
- * A leader with a short lease adds this to its rounds. Followers of older versions repeat it in their answers, where it means nothing.
- */
+/** A leader with a short lease adds this to its rounds. */
 const shortLeaseMark = 2 ** 47;
+/** In an answer the same bit means `hasReaders`. Followers of older versions repeat the leader's bit, and get each entry at once. */
+const hasReadersMark = shortLeaseMark;
 const maxRound = 2 ** 48 - 1;
 /** A follower whose disk is full adds this to the round in its answer. The upper 16 bits are then `roundMagic` + 1. */
 const lacksSpaceMark = 2 ** 48;
 
 /** The round in AppendEntries. */
 const roundWord = numberWithMagic(maxRound);
-/** The round in the answer, perhaps with `lacksSpaceMark`. */
+/** The round in the answer, perhaps with `hasReadersMark` and `lacksSpaceMark`. */
 const answerWord = numberWithMagic(lacksSpaceMark + maxRound);
 
 /**
@@ -256,8 +256,9 @@ export function messageOf(header: PeerHeader, payload: Buffer): WirePeerMessage 
         term: header.term as Term,
         rejected: header.rejected as Index,
         lastIndex: header.lastIndex as Index,
-        round: (header.features ?? 0) % shortLeaseMark,
+        round: (header.features ?? 0) % hasReadersMark,
         lacksSpace: (header.features ?? 0) >= lacksSpaceMark,
+        hasReaders: (header.features ?? 0) % lacksSpaceMark >= hasReadersMark,
       };
     case 'installSnapshot':
       return {
@@ -334,13 +335,13 @@ function headerOf(message: WirePeerMessage): PeerHeader {
     case 'appendEntries':
       return appendEntriesHeaderOf(message);
     case 'appendEntriesResult': {
-      const { kind, term, rejected, lastIndex, round, lacksSpace } = message;
+      const { kind, term, rejected, lastIndex, round, lacksSpace, hasReaders } = message;
       return {
         kind,
         term,
         rejected,
         lastIndex,
-        features: round + (lacksSpace ? lacksSpaceMark : 0),
+        features: round + (lacksSpace ? lacksSpaceMark : 0) + (hasReaders ? hasReadersMark : 0),
       };
     }
     case 'installSnapshot':

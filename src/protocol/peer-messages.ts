@@ -73,6 +73,8 @@ export interface AppendEntriesResult {
   readonly round: number;
   /** The disk of the follower is full, so it accepts no commands. C servers never say this. */
   readonly lacksSpace: boolean;
+  /** Reads on the follower wait for new entries, so it wants each one at once. C servers never say this. */
+  readonly hasReaders: boolean;
 }
 
 /** The header of a snapshot. The next `dataSize` bytes on the connection are the snapshot itself. */

@@ -35,6 +35,8 @@ export interface Core {
   commitIndex: Index;
   /** This entry is committed, too, but this server may not have it yet. */
   heardCommitted: EntryName | undefined;
+  /** Until this instant a follower asks for each entry at once, because a read has waited for one. */
+  hasReadersUntil: Instant;
   /** All entries up to this index were given to the state machine. */
   appliedIndex: Index;
   /** The data size of the entries after `appliedIndex`. */
@@ -125,6 +127,8 @@ export interface Leader {
   heardOfFullDisk: boolean;
   /** When to send the next heartbeats. */
   beatAt: Instant;
+  /** When a follower gets the next batch of entries that wait for it (batching.ts). */
+  batchAt: Instant;
   /** Until this instant no other server can be elected, and this server can answer reads from its own state. */
   leaseUntil: Instant;
 }

@@ -37,7 +37,9 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
   const vouched = Math.max(prevIndex + entries.length, core.commitIndex) as Index;
   core.commitIndex = Math.max(core.commitIndex, Math.min(message.leaderCommit, vouched)) as Index;
   const durable = appended ? vouched : (Math.min(vouched, log.durableIndex) as Index);
-  answer(core, from, 0 as Index, durable, round);
+  // Leaders without a short lease are older, and would misread the answer.
+  const hasReaders = message.hasShortLease && core.now < core.hasReadersUntil;
+  answer(core, from, 0 as Index, durable, round, hasReaders);
 }
 
 /**
@@ -138,6 +140,7 @@ function appendNew(core: Core, entries: readonly Entry[]): boolean {
 /** Remembers that this entry is committed. The ticket is done at once: a read waits until the entry is applied. */
 export function onCommitted(core: Core, ticket: Ticket, entry: EntryName): void {
   core.outbox.done(ticket, entry.index);
+  core.hasReadersUntil = after(core.now, core.options.electionTimeoutMs);
   if (entry.index > (core.heardCommitted?.index ?? core.commitIndex)) core.heardCommitted = entry;
 }
 
@@ -150,7 +153,14 @@ export function useCommitted(core: Core, { index, term }: EntryName): void {
 }
 
 /** Answers the leader. `rejected` is 0 if its message was accepted. */
-function answer(core: Core, to: Sender, rejected: Index, lastIndex: Index, round: number): void {
+function answer(
+  core: Core,
+  to: Sender,
+  rejected: Index,
+  lastIndex: Index,
+  round: number,
+  hasReaders = false,
+): void {
   const { lacksSpace } = core;
   const term = currentTerm(core);
   core.outbox.sendDurably(to, {
@@ -160,6 +170,7 @@ function answer(core: Core, to: Sender, rejected: Index, lastIndex: Index, round
     lastIndex,
     round,
     lacksSpace,
+    hasReaders,
   });
 }
 

@@ -42,6 +42,7 @@ export function becomeLeader(core: Core): void {
     looseTimeoutNow: undefined,
     heardOfFullDisk: false,
     beatAt: core.now,
+    batchAt: forever,
     leaseUntil: never,
   };
   appendEntry(core, 'barrier', Buffer.alloc(8));

@@ -16,6 +16,8 @@ export interface RaftOptions {
   readonly promiseMs: number;
   /** How often an idle leader sends a message to each follower. */
   readonly heartbeatMs: number;
+  /** A follower that commits do not wait for gets entries at most this often (batching.ts). 0: all followers get each entry at once. */
+  readonly batchIntervalMs: number;
   /** How often a server that has started asks whether another one leads (inquiry.ts). Infinity: never. */
   readonly inquiryMs: number;
   /** How much the clocks of two servers can differ after `promiseMs`. Each lease is shorter by this time. */
@@ -60,6 +62,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
     electionTimeoutMs,
     promiseMs,
     heartbeatMs: electionTimeoutMs / 10,
+    batchIntervalMs: 0,
     inquiryMs: electionTimeoutMs / 20,
     leaseMarginMs: Math.max(1, promiseMs / 10),
     snapshotThreshold: 4096,

@@ -57,6 +57,10 @@ export class Progress {
    * the first answer.
    */
   answerMs: number | undefined;
+  /** Commits do not wait for this follower, so it gets entries in batches (batching.ts). */
+  getsBatches = false;
+  /** When the leader last sent entries up to the end of its log. */
+  sentAllAt = never;
 
   /** The messages with entries that the follower has not answered, in `pipeline`. */
   readonly #inflight: { lastIndex: Index; bytes: number; sentAt: Instant }[] = [];

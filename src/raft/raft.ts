@@ -114,6 +114,7 @@ export class Raft {
       leaderCommit: 0 as Index,
       commitIndex: log.snapshotIndex,
       heardCommitted: undefined,
+      hasReadersUntil: never,
       appliedIndex: log.snapshotIndex,
       unappliedBytes: log.bytesBehindSnapshot,
       fromDisk: undefined,
@@ -168,7 +169,7 @@ export class Raft {
       return Math.min(state.electionAt, this.#core.inquiry?.askAt ?? forever) as Instant;
     }
     if (state.kind !== 'leader') return Math.min(state.electionAt, state.askAgainAt) as Instant;
-    return Math.min(state.beatAt, state.transfer?.deadline ?? forever) as Instant;
+    return Math.min(state.beatAt, state.batchAt, state.transfer?.deadline ?? forever) as Instant;
   }
 
   /** The state of this server in the cluster after the last event. */

@@ -1,5 +1,14 @@
 import { assert } from '../base/assert.ts';
-import { after, becomeFollower, type Core, currentTerm, type Leader, servers } from './core.ts';
+import { isNotNeeded, waitsForBatch } from './batching.ts';
+import {
+  after,
+  becomeFollower,
+  type Core,
+  currentTerm,
+  forever,
+  type Leader,
+  servers,
+} from './core.ts';
 import type { Sender } from './events.ts';
 import type { AppendEntriesResult } from './messages.ts';
 import type { Progress } from './progress.ts';
@@ -43,7 +52,9 @@ export function fed(core: Core, leader: Leader): { server: Server; progress: Pro
 
 /** Sends entries to all followers that can take more. With `heartbeat` each follower gets at least one message. */
 export function replicate(core: Core, leader: Leader, heartbeat: boolean): void {
+  leader.batchAt = forever;
   for (const { server, progress } of fed(core, leader)) {
+    if (!heartbeat && waitsForBatch(core, leader, progress)) continue;
     let sent = false;
     while (sendEntries(core, leader, server, progress)) sent = true;
     if (heartbeat) beatOne(core, leader, server, progress, sent);
@@ -82,6 +93,7 @@ function sendEntries(core: Core, leader: Leader, server: Server, progress: Progr
   if (entries === undefined) return false;
   send(core, leader, server, progress, progress.next, entries);
   const lastIndex = (progress.next + entries.length - 1) as Index;
+  if (lastIndex === log.lastIndex) progress.sentAllAt = core.now;
   if (progress.state === 'probe') progress.probeEnd = lastIndex;
   else progress.addInflight(lastIndex, bytesOf(entries), core.now);
   return true;
@@ -206,7 +218,9 @@ function accepted(
   const trusted = message.round > 0 || progress.match >= leader.barrierIndex;
   const vouched = trusted ? message.lastIndex : vouchedFor(progress);
   const last = Math.min(message.lastIndex, core.log.lastIndex, vouched) as Index;
-  progress.reach(last, core.now);
+  if (progress.reach(last, core.now)) {
+    progress.getsBatches = !message.hasReaders && isNotNeeded(core, leader, progress);
+  }
   if (progress.state === 'snapshot' && progress.match >= progress.snapshotIndex) {
     progress.becomeProbe();
   }

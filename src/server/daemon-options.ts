@@ -55,6 +55,7 @@ export function raftThreadOptions(
     electionTimeoutMs: timeoutMs,
     promiseMs: timeoutMs / 3,
     heartbeatMs: 1.5 * config.networkLatency,
+    batchIntervalMs: config.followerBatchInterval,
     snapshotThreshold: config.snapshotThreshold,
     snapshotThresholdBytes: snapshotThresholdBytes(config),
     snapshotTrailing: config.snapshotTrailing,

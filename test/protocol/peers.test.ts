@@ -184,6 +184,21 @@ t.test('the data of entries is not copied, and their indexes follow the previous
   t.end();
 });
 
+t.test('an answer says beside its round whether the disk is full, and whether reads wait', (t) => {
+  const head = `02000000000000002000000000000000${'00'.repeat(24)}`;
+  for (const [word, lacksSpace, hasReaders] of [
+    ['0700000000007164', false, false],
+    ['0700000000807164', false, true],
+    ['0700000000007264', true, false],
+    ['0700000000807264', true, true],
+  ] as const) {
+    const answer = decodeOne(head, word) as WirePeerMessage;
+    t.has(answer, { round: 7, lacksSpace, hasReaders });
+    t.equal(encodePeerMessage(answer)[0]?.toString('hex'), head + word);
+  }
+  t.end();
+});
+
 t.test('a word without the mark of a round is read as round 0', (t) => {
   const fixed = '0300000000000000' + '0a00000000000000' + '0200000000000000' + '0900000000000000';
   const append = (tail: string): string =>

@@ -9,6 +9,7 @@ import type { RaftStore } from '../../src/raft/ports.ts';
 import type { RaftOptions } from '../../src/raft/raft.ts';
 import type { Role, Snapshot, SnapshotMeta } from '../../src/raft/types.ts';
 import { commandOf, id, index, members, TestSnapshotData, term, testOptions } from './cluster.ts';
+import { messageOf } from './script-options.ts';
 
 /** A driver whose ports only record the calls. Time passes only when the test changes `now`. */
 class Bench {
@@ -261,17 +262,9 @@ async function elected(bench: Bench): Promise<Term> {
 
 /** Server `from` acknowledges all entries up to `last`. */
 async function answer(bench: Bench, inTerm: Term, last: number, from: number): Promise<void> {
-  bench.driver.received(
-    { id: id(from), address: `s${from}` },
-    {
-      kind: 'appendEntriesResult',
-      term: inTerm,
-      rejected: index(0),
-      lastIndex: index(last),
-      round: 1,
-      lacksSpace: false,
-    },
-  );
+  const fields = { term: `${inTerm}`, last: `${last}`, round: '1' };
+  const message = messageOf('appendEntriesResult', fields);
+  bench.driver.received({ id: id(from), address: `s${from}` }, message);
   await bench.finish();
 }
 

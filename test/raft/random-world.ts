@@ -96,6 +96,7 @@ export class World implements Surroundings {
       maxMessageBytes: this.#random.int(32, 200),
       maxMessageEntries: this.#random.int(4, 10),
       maxInflightMessages: this.#random.int(2, 8),
+      batchIntervalMs: this.#chance(30) ? 0 : this.#random.int(1, 20),
       maxCatchUpRoundMs: 500,
     });
     const server = new TestServer(options, this, roles && members(roles));

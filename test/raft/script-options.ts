@@ -1,7 +1,9 @@
+import { strict as assert } from 'node:assert';
+import type { PeerMessage } from '../../src/raft/messages.ts';
 import type { RaftOptions } from '../../src/raft/raft.ts';
 import type { Entry, Role } from '../../src/raft/types.ts';
 import type { Directive } from '../support/datadriven.ts';
-import { index, term } from './cluster.ts';
+import { id, index, term } from './cluster.ts';
 
 /** The role of server `n` for options like `standbys=4,5 spares=6`. The other servers are voters. */
 export function roleIn(options: Directive['options'], n: number): Role {
@@ -20,11 +22,60 @@ export function optionsOf(options: Directive['options']): Partial<RaftOptions> {
   return { inquiryMs: Number.POSITIVE_INFINITY, ...given };
 }
 
+/** A message of this kind, with the fields that the options name. All other numbers are 0. */
+export function messageOf(kind: string, options: Directive['options']): PeerMessage {
+  const number = (name: string) => Number(options[name] ?? 0);
+  const head = { term: term(number('term')) };
+  const last = { lastIndex: index(number('last')), lastTerm: term(number('lastTerm')) };
+  const prevIndex = index(number('prev'));
+  const messages: Record<string, PeerMessage> = {
+    requestVote: {
+      kind: 'requestVote',
+      ...head,
+      ...last,
+      candidate: id(number('from')),
+      disruptLeader: options.disrupt === 'yes',
+      preVote: options.preVote === 'yes',
+      inquiry: number('inquiry'),
+    },
+    requestVoteResult: {
+      kind: 'requestVoteResult',
+      ...head,
+      granted: options.granted === 'yes',
+      preVote: options.preVote === 'yes',
+      denial: number('denial'),
+    },
+    appendEntries: {
+      kind: 'appendEntries',
+      ...head,
+      prevIndex,
+      prevTerm: term(number('prevTerm')),
+      leaderCommit: index(number('commit')),
+      entries: entriesOf(options.entries ?? '', prevIndex),
+      round: number('round'),
+      hasShortLease: options.lease === 'short',
+    },
+    appendEntriesResult: {
+      kind: 'appendEntriesResult',
+      ...head,
+      rejected: index(number('rejected')),
+      lastIndex: index(number('last')),
+      round: number('round'),
+      lacksSpace: options.space === 'no',
+      hasReaders: false,
+    },
+    timeoutNow: { kind: 'timeoutNow', ...head, ...last },
+  };
+  const message = messages[kind];
+  assert(message !== undefined, `no message ${kind}`);
+  return message;
+}
+
 /**
  * `2,2,3` gives three commands of these terms, which follow the entry `prev`. `3!` gives a configuration that cannot be
  * decoded.
  */
-export function entriesOf(terms: string, prev: number): Entry[] {
+function entriesOf(terms: string, prev: number): Entry[] {
   const words = terms.split(',').filter((word) => word !== '');
   return words.map((word, offset) => ({
     index: index(prev + 1 + offset),

@@ -33,7 +33,7 @@ import {
   term,
   testOptions,
 } from './cluster.ts';
-import { entriesOf, optionsOf, roleIn } from './script-options.ts';
+import { messageOf, optionsOf, roleIn } from './script-options.ts';
 
 interface Waiting {
   readonly from: TestServer;
@@ -77,6 +77,10 @@ export class ScriptedCluster implements Surroundings {
     propose: ({ args }) => this.#propose(this.#server(args[0]), args.slice(1)),
     read: ({ args }) => {
       this.#step(this.#server(args[0]), { type: 'read', ticket: ++this.#ticket });
+    },
+    committed: ({ args }) => {
+      const entry = { index: index(Number(args[1])), term: term(Number(args[2])) };
+      this.#step(this.#server(args[0]), { type: 'committed', ticket: ++this.#ticket, entry });
     },
     addresses: ({ args }) => {
       const { leader, configuration } = this.#server(args[0]).raft?.transition ?? {};
@@ -229,50 +233,8 @@ export class ScriptedCluster implements Surroundings {
 
   /** Gives a server a message that no other server has sent. */
   #receive(server: TestServer, kind: string, options: Directive['options']): void {
-    const number = (name: string) => Number(options[name] ?? 0);
-    const head = { term: term(number('term')) };
-    const last = { lastIndex: index(number('last')), lastTerm: term(number('lastTerm')) };
-    const from = { id: id(number('from')), address: `s${options.from}` };
-    const prevIndex = index(number('prev'));
-    const messages: Record<string, PeerMessage> = {
-      requestVote: {
-        kind: 'requestVote',
-        ...head,
-        ...last,
-        candidate: from.id,
-        disruptLeader: options.disrupt === 'yes',
-        preVote: options.preVote === 'yes',
-        inquiry: number('inquiry'),
-      },
-      requestVoteResult: {
-        kind: 'requestVoteResult',
-        ...head,
-        granted: options.granted === 'yes',
-        preVote: options.preVote === 'yes',
-        denial: number('denial'),
-      },
-      appendEntries: {
-        kind: 'appendEntries',
-        ...head,
-        prevIndex,
-        prevTerm: term(number('prevTerm')),
-        leaderCommit: index(number('commit')),
-        entries: entriesOf(options.entries ?? '', prevIndex),
-        round: number('round'),
-        hasShortLease: options.lease === 'short',
-      },
-      appendEntriesResult: {
-        kind: 'appendEntriesResult',
-        ...head,
-        rejected: index(number('rejected')),
-        lastIndex: index(number('last')),
-        round: number('round'),
-        lacksSpace: options.space === 'no',
-      },
-      timeoutNow: { kind: 'timeoutNow', ...head, ...last },
-    };
-    const message = messages[kind];
-    assert(message !== undefined, `no message ${kind}`);
+    const from = { id: id(Number(options.from ?? 0)), address: `s${options.from}` };
+    const message = messageOf(kind, options);
     const times = Number(options.times ?? 1);
     for (let time = 0; time < times; time++) {
       this.#step(server, { type: 'receive', from, message });

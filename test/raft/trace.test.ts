@@ -31,6 +31,7 @@ const accepted: AppendEntriesResult = {
   lastIndex: index(9),
   round: 4,
   lacksSpace: false,
+  hasReaders: false,
 };
 const meta = {
   index: index(10),

@@ -242,6 +242,7 @@ export function result(term: number): WirePeerMessage & { kind: 'appendEntriesRe
     lastIndex: 1 as Index,
     round: 0,
     lacksSpace: false,
+    hasReaders: false,
   };
 }
 

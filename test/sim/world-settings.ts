@@ -118,6 +118,8 @@ function drawRaftOptions(random: Random, id: ServerId, maxEntries: number): Raft
     id,
     electionTimeoutMs,
     heartbeatMs: random.int(10, 45),
+    // Each world has leaders with and without batches.
+    batchIntervalMs: Number(id % 3n) * 5,
     leaseMarginMs: 10,
     snapshotThreshold: random.int(3, maxEntries),
     snapshotTrailing: happens(random, 20) ? 0 : random.int(0, maxEntries / 3),

@@ -82,6 +82,13 @@ export const clusterSettings = {
     doc: 'The leader removes a member that has not answered for this time, in milliseconds; 0: never',
     note: 'A voter is replaced first, and is not removed as long as nothing can replace it. So the cluster never loses its majority by this. A removed server comes back with an empty data directory. The time begins again when another server leads.',
   }),
+  followerBatchInterval: setting({
+    kind: integer('MS', 0, 1000),
+    fallback: 10,
+    group: 'cluster',
+    doc: 'Followers that a commit does not need get new entries this often, in milliseconds; 0: at once',
+    note: 'A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to this time longer.',
+  }),
   slowDiskHandover: setting({
     kind: integer('MS', 0, hour),
     fallback: 5000,

@@ -1,0 +1,40 @@
+import { after, type Core, type Leader, servers } from './core.ts';
+import type { Progress } from './progress.ts';
+import { majority } from './quorum.ts';
+import type { Instant } from './types.ts';
+
+/*
+ * A commit needs only a majority. When the answer of a follower comes after the commit, nobody has waited for this follower. It then gets the
+ * entries of `batchIntervalMs` in one message, and writes them with one sync. For Raft this is the same as a slower network. See
+ * docs/decisions/0055-batches-for-late-followers.md.
+ */
+
+/** Whether the other servers commit without this follower. Ask when it has acknowledged new entries, before `advanceCommit`. */
+export function isNotNeeded(core: Core, leader: Leader, progress: Progress): boolean {
+  return progress.match <= core.commitIndex && isMajorityWithout(core, leader, progress);
+}
+
+/** Whether a majority of the voters gets each entry at once, even if this follower does not. */
+function isMajorityWithout(core: Core, leader: Leader, left: Progress): boolean {
+  let voters = 0;
+  let prompt = 0;
+  for (const { id, role } of servers(core)) {
+    if (role !== 'voter') continue;
+    voters++;
+    const progress = leader.progress.get(id);
+    const isPrompt = progress !== left && progress?.state === 'pipeline' && !progress.getsBatches;
+    if (isPrompt || id === core.options.id) prompt++;
+  }
+  return prompt >= majority(voters);
+}
+
+/** Whether new entries for this follower wait for its next batch. If so, `leader.batchAt` is not later than that batch. */
+export function waitsForBatch(core: Core, leader: Leader, progress: Progress): boolean {
+  if (!progress.getsBatches || progress.next > core.log.lastIndex) return false;
+  // A change of the members or of the leader waits for certain followers.
+  if (leader.change !== undefined || leader.transfer !== undefined) return false;
+  const dueAt = after(progress.sentAllAt, core.options.batchIntervalMs);
+  if (core.now >= dueAt) return false;
+  leader.batchAt = Math.min(leader.batchAt, dueAt) as Instant;
+  return true;
+}

@@ -1,0 +1,78 @@
+import t from 'tap';
+import { ScriptedCluster } from './scripted-cluster.ts';
+
+/** Server 1 leads. It has just committed an entry, for which the followers answered in the order of their numbers. */
+function clusterOf(servers: string) {
+  const cluster = new ScriptedCluster();
+  const runOne = (line: string): string => {
+    const [command = '', ...words] = line.split(' ');
+    const args = words.filter((word) => !word.includes('='));
+    const pairs = words.filter((word) => word.includes('=')).map((word) => word.split('='));
+    return cluster.run({ command, args, options: Object.fromEntries(pairs), input: '' });
+  };
+  const run = (...lines: string[]): string => lines.map(runOne).join('\n');
+  /** The servers that get an AppendEntries during a command, once for each message. */
+  const receivers = (line: string): number[] =>
+    Array.from(run(line).matchAll(/send (\d) <- appendEntries /g), ([, id]) => Number(id));
+  run(`add-nodes ${servers}`, 'campaign 1', 'stabilize', 'advance 10', 'propose 1 a', 'stabilize');
+  return { run, receivers };
+}
+
+const three = '3 batchIntervalMs=10';
+
+t.test('a follower that answered after the commit gets the next entries together', async (t) => {
+  const { run, receivers } = clusterOf(three);
+  t.same(receivers('propose 1 b'), [2]);
+  t.same(receivers('propose 1 c'), [2]);
+  t.match(run('stabilize', 'status'), /1: leader .* commit=5/);
+  t.same(receivers('advance 9'), []);
+  t.same(receivers('advance 1'), [3]);
+  t.match(run('stabilize', 'status'), /3 pipeline match=5/);
+});
+
+t.test(
+  'after a pause, and with an interval of 0, all followers get an entry at once',
+  async (t) => {
+    const { run, receivers } = clusterOf(three);
+    run('advance 10');
+    t.same(receivers('propose 1 b'), [2, 3]);
+    t.same(clusterOf('3 batchIntervalMs=0').receivers('propose 1 b'), [2, 3]);
+  },
+);
+
+t.test('a majority of the voters gets each entry at once', async (t) => {
+  t.same(clusterOf('5 batchIntervalMs=10').receivers('propose 1 b'), [2, 3]);
+  t.same(clusterOf('2 batchIntervalMs=10').receivers('propose 1 b'), [2]);
+});
+
+t.test('when the quick follower fails, only one write waits for the next batch', async (t) => {
+  const { run, receivers } = clusterOf(three);
+  t.match(run('crash 2', 'propose 1 b', 'stabilize', 'status'), /1: leader .* commit=3/);
+  t.match(run('advance 10', 'stabilize', 'status'), /1: leader .* commit=4/);
+  t.same(receivers('propose 1 c'), [2, 3]);
+});
+
+t.test('a late follower gets no batches when the others are no majority any more', async (t) => {
+  const { run, receivers } = clusterOf(three);
+  run('advance 10', 'propose 1 b', 'stabilize 1 2', 'crash 2', 'unreachable 1 2', 'stabilize');
+  t.same(receivers('propose 1 c'), [3]);
+});
+
+t.test("when the leader's disk is the slowest, both followers get each entry", async (t) => {
+  const { run, receivers } = clusterOf(three);
+  run('advance 10', 'propose 1 b', 'deliver', 'write 2', 'write 3', 'deliver');
+  t.same(receivers('propose 1 c'), [2, 3]);
+});
+
+t.test('a follower gets each entry at once as long as its clients read', async (t) => {
+  const { run, receivers } = clusterOf(three);
+  run('propose 1 b', 'stabilize', 'committed 3 4 2', 'advance 10', 'stabilize');
+  t.same(receivers('propose 1 c'), [2, 3]);
+  run('live 5000', 'propose 1 d', 'stabilize');
+  t.same(receivers('propose 1 e'), [2]);
+});
+
+t.test('a handover does not wait for the next batch', async (t) => {
+  const { run } = clusterOf(three);
+  t.match(run('propose 1 b', 'transfer 1 to=3', 'stabilize', 'status'), /3: leader/);
+});
