@@ -46,7 +46,7 @@ import { seldom } from './observe/warnings.ts';
 import { type OpenedPort, openPort } from './open-port.ts';
 import { introductionIn } from './peers/introduction.ts';
 import { keepCompiledCode } from './process/compiled-code.ts';
-import { letHeapsGrow } from './process/heap-growth.ts';
+import { setHeapOptions } from './process/heap-options.ts';
 import { nodeClock } from './process/node-clock.ts';
 import { ServerOperations } from './server-operations.ts';
 import type { Config } from './settings/config.ts';
@@ -358,7 +358,7 @@ export class Daemon {
     if (isAlone) steps.push(() => raft.practise(), keepCompiledCode, practise);
     if (config.httpOnMainPort || config.http !== undefined) steps.push(() => this.#http.load());
     // Now the HTTP server is there, too.
-    if (isAlone) steps.push(keepCompiledCode, letHeapsGrow);
+    if (isAlone) steps.push(keepCompiledCode, setHeapOptions);
     await afterStart(place, this.#stopping.signal, steps);
   }
 

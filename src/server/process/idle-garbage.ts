@@ -1,6 +1,5 @@
 import { performance } from 'node:perf_hooks';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { measureMemory } from 'node:vm';
 
 /** How often a thread looks whether it is idle. */
 const lookEveryMs = 5000;
@@ -24,7 +23,6 @@ export interface IdleWork {
  * dropped databases is free when all threads that have seen it have collected their garbage, so an idle server would keep it for ever.
  */
 export function collectWhenIdle({ after, before }: IdleWork = {}): void {
-  let collect: (() => void) | undefined;
   let workedMs = 0;
   let callsLeft = 0;
   let last = performance.eventLoopUtilization();
@@ -40,8 +38,7 @@ export function collectWhenIdle({ after, before }: IdleWork = {}): void {
     }
     if (workedMs < leastWorkMs) return;
     before?.();
-    collect ??= garbageCollector();
-    collect();
+    void collectGarbage();
     callsLeft = callsAfterwards;
     workedMs = 0;
     last = performance.eventLoopUtilization();
@@ -49,8 +46,17 @@ export function collectWhenIdle({ after, before }: IdleWork = {}): void {
   setInterval(look, lookEveryMs).unref();
 }
 
-/** V8 gives this function only to programs that begin after the flag is set: here to a tiny one. */
-function garbageCollector(): () => void {
-  setFlagsFromString('--expose-gc');
-  return runInNewContext('gc') as () => void;
+/**
+ * Collects all garbage of this thread, in small steps. V8 does that before it measures the memory. Its function `gc` would also drop the
+ * optimized code of the server: see docs/decisions/0056-warm-after-a-pause.md.
+ */
+export function collectGarbage(): Promise<unknown> {
+  // Node.js warns that the measurement is experimental, which is of no use to an operator.
+  const { emitWarning } = process;
+  process.emitWarning = () => {};
+  try {
+    return measureMemory({ execution: 'eager' });
+  } finally {
+    process.emitWarning = emitWarning;
+  }
 }
