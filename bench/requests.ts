@@ -45,7 +45,7 @@ const gateway = new Gateway({
   clock: nodeClock,
   // The daemon's default.
   limits: { ...defaultSessionLimits, slowStatementMs: 1000, budgetMs: 60_000 },
-  engine: loadEngine('sqlite-wasm')(store),
+  engine: loadEngine('sqlite-wasm')(),
   replaceEngine: () => Promise.reject(new Error('SQLite failed')),
   server: { id: selfId, failureDomain: 0n },
   cluster: {

@@ -24,13 +24,13 @@ const self = 1n as ServerId;
 const nothing = Buffer.alloc(0);
 const handshake = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);
 
-/** Compiles the code for requests before clients need it. @param createEngine makes an SQLite for a store */
-export function practiseRequests(
-  createEngine: (store: PageStore) => Engine,
-  logger: Logger,
-): Promise<void> {
+/**
+ * Compiles the code for requests before clients need it.
+ * @param engine the one that serves the clients: code that V8 has optimized for another one would be of no use
+ */
+export function practiseRequests(engine: Engine, logger: Logger): Promise<void> {
   return practise(async () => {
-    const practice = new RequestPractice(createEngine);
+    const practice = new RequestPractice(engine);
     await practice.prepare();
     return () => practice.exercise();
   }, logger);
@@ -41,8 +41,7 @@ export class RequestPractice {
   readonly #raft: ImaginaryRaft;
   readonly #client: RequestLoop;
 
-  /** @param createEngine makes an SQLite for this store */
-  constructor(createEngine: (store: PageStore) => Engine) {
+  constructor(engine: Engine) {
     const store = new PageStore();
     const machine = new SqlStateMachine({
       clock: nodeClock,
@@ -58,7 +57,7 @@ export class RequestPractice {
       // No statement moves: on a busy machine each of them may take long.
       limits: { ...defaultSessionLimits, budgetMs: Number.POSITIVE_INFINITY },
       sqlThreads: { run: () => never(), wasLong: () => false },
-      engine: createEngine(store),
+      engine,
       replaceEngine: never,
       server: { id: self, failureDomain: 0n },
       cluster: noCluster,

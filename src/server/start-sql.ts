@@ -39,9 +39,10 @@ export function startSql(config: Config, { directory, logger, store }: SqlParts)
   const compiled = compileEngine(config.engine);
   const limits = engineLimits(config);
   const longWork = new MainThreadPriority();
-  const createEngine = (): Engine => loadEngine(compiled, limits)(store);
+  const createEngine = loadEngine(compiled, limits);
+  const engine = createEngine();
   return {
-    engine: createEngine(),
+    engine,
     createEngine,
     longWork,
     sqlThreads: new ThreadPool({
@@ -57,7 +58,7 @@ export function startSql(config: Config, { directory, logger, store }: SqlParts)
       hasRequests: busySinceLastCall(),
       waitingThreads: Math.min(availableParallelism(), mostWaitingProcessors) + 1,
     }),
-    practise: () => practiseRequests(loadEngine(compiled), logger),
+    practise: () => practiseRequests(engine, logger),
   };
 }
 

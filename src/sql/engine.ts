@@ -14,8 +14,8 @@ export interface Engine {
   /** The name of the build and the version of SQLite, for `--version`, logs and metrics: "sqlite-wasm 3.55.0". */
   readonly build: string;
   /**
-   * Opens an SQL connection with the default settings (docs/configuration.md, "Connection defaults"). The database must
-   * belong to the page store of the engine. A connection for a `reader` has a larger page cache and cannot write.
+   * Opens an SQL connection with the default settings (docs/configuration.md, "Connection defaults").
+   * A connection for a `reader` has a larger page cache and cannot write.
    */
   connect(database: PagedDatabase, use?: ConnectionUse): Connection;
   /** A call into the engine ended with an exception. Every later call throws `EngineBroken`. */

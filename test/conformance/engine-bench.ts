@@ -11,7 +11,7 @@ import type { CapturedPage } from '../../src/vfs/paged-database.ts';
 export type TestValue = bigint | number | string | Buffer | null;
 
 /** Creates an engine of the build under test. */
-export type EngineMaker = (store: PageStore) => Engine;
+export type EngineMaker = () => Engine;
 
 /** An SQL connection with short methods for tests. */
 export class TestConnection {
@@ -78,7 +78,7 @@ export class Bench {
   constructor(make: EngineMaker, database?: (store: PageStore) => Database) {
     this.store.leading = true;
     this.database = database?.(this.store) ?? this.store.create('db');
-    this.engine = make(this.store);
+    this.engine = make();
   }
 
   connect(database = this.database): TestConnection {

@@ -14,15 +14,12 @@ import {
 } from './engine-bench.ts';
 
 /** Creates an engine with small limits. */
-export type LimitedEngineMaker = (
-  store: PageStore,
-  limits: {
-    statementBytes?: number;
-    valueBytes?: number;
-    temporaryBytes?: number;
-    stepsPerCheck?: number;
-  },
-) => Engine;
+export type LimitedEngineMaker = (limits: {
+  statementBytes?: number;
+  valueBytes?: number;
+  temporaryBytes?: number;
+  stepsPerCheck?: number;
+}) => Engine;
 
 /** Interrupts, limits and failures inside SQLite: a client may cause them, and other clients must not be harmed. */
 export function failureConformance(t: Test, make: EngineMaker, limited: LimitedEngineMaker): void {
@@ -80,7 +77,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
   });
 
   t.test('an interrupted write has either failed or happened, whenever it is interrupted', (t) => {
-    const bench = new Bench((store) => limited(store, { stepsPerCheck: 1 }));
+    const bench = new Bench(() => limited({ stepsPerCheck: 1 }));
     const [connection] = bench.connectAll(1) as [TestConnection];
     const { inner } = connection;
     const insert = connection.prepare("INSERT INTO t(b) VALUES('x')");
@@ -104,7 +101,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
   });
 
   t.test('the same holds in an explicit transaction', (t) => {
-    const bench = new Bench((store) => limited(store, { stepsPerCheck: 1 }));
+    const bench = new Bench(() => limited({ stepsPerCheck: 1 }));
     const [connection] = bench.connectAll(1) as [TestConnection];
     const { inner } = connection;
     let questions = 0;
@@ -127,7 +124,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
     const store = new PageStore({ transactionPages: 50 });
     store.leading = true;
     const database = store.create('db');
-    const connection = new TestConnection(make(store).connect(database));
+    const connection = new TestConnection(make().connect(database));
     connection.run('CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT)');
     database.commitOldest();
     const before = store.livePages;
@@ -159,7 +156,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
         const store = new PageStore(limits);
         store.leading = true;
         const database = store.create('db');
-        const connection = new TestConnection(make(store).connect(database));
+        const connection = new TestConnection(make().connect(database));
         const run = (sql: string): void => {
           connection.run(sql);
           while (database.speculativeCount > 0) database.commitOldest();
@@ -185,7 +182,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
   t.test('too large temporary tables fail with 7, and their space is freed', (t) => {
     const store = new PageStore();
     store.leading = true;
-    const engine = limited(store, { temporaryBytes: 2 * 1024 * 1024 });
+    const engine = limited({ temporaryBytes: 2 * 1024 * 1024 });
     const database = store.create('db');
     const connection = new TestConnection(engine.connect(database));
     connection.run('CREATE TEMP TABLE t(a INTEGER PRIMARY KEY, b TEXT)');
@@ -203,7 +200,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
 
   t.test('too long statements and values fail with 18', (t) => {
     const store = new PageStore();
-    const engine = limited(store, { statementBytes: 1000, valueBytes: 5000 });
+    const engine = limited({ statementBytes: 1000, valueBytes: 5000 });
     const connection = new TestConnection(engine.connect(store.create('db')));
     t.equal(
       codeOf(() => connection.run(`SELECT '${'x'.repeat(2000)}'`)),
@@ -272,7 +269,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
       b.close();
       t.notOk(bench.database.writing);
       t.equal(bench.database.pinCount, 0);
-      const next = new TestConnection(make(bench.store).connect(bench.database));
+      const next = new TestConnection(make().connect(bench.database));
       t.equal(next.count(), 3000);
       bench.commitAll();
       t.equal(next.count(), 3001, 'the earlier speculative transaction is committed');

@@ -134,10 +134,10 @@ export class Harness {
       clock: this.clock,
       limits,
       sqlThreads: this.pool,
-      engine: wrap(newEngine(this.store)),
+      engine: wrap(newEngine()),
       replaceEngine: async (cause) => {
         this.engineFailures.push(cause);
-        return wrap(newEngine(this.store));
+        return wrap(newEngine());
       },
       server: { id: selfId, failureDomain: options.failureDomain ?? 0n },
       cluster: {

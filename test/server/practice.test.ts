@@ -6,7 +6,7 @@ import { RequestPractice } from '../../src/server/request-practice.ts';
 import { loadEngine } from '../../src/server/sql/engine-loader.ts';
 
 t.test('the imaginary client gets answers without a failure', async () => {
-  const practice = new RequestPractice(loadEngine('sqlite-wasm'));
+  const practice = new RequestPractice(loadEngine('sqlite-wasm')());
   await practice.prepare();
   for (let i = 0; i < 1000; i++) practice.exercise();
 });

@@ -153,18 +153,14 @@ export class SqlService implements Service {
 
   #createThreads(): ThreadPool {
     return new ThreadPool({
-      createThread: inlineSqlThreads(
-        this.#clock,
-        (store) => this.#createEngine(store),
-        this.#store.limits,
-      ),
+      createThread: inlineSqlThreads(this.#clock, () => this.#createEngine(), this.#store.limits),
       clock: this.#clock,
       store: this.#store,
       maxThreads: 2,
     });
   }
 
-  #createEngine(store = this.#store): WasmEngine {
+  #createEngine(): WasmEngine {
     const host = {
       wallClockMs: () => 1_700_000_000_000 + this.#clock.now(),
       randomBytes: (target: Uint8Array) => {
@@ -172,7 +168,7 @@ export class SqlService implements Service {
       },
     };
     const limits = this.#stepsHere > 0 ? { stepsPerCheck: 1 } : {};
-    return new WasmEngine(instantiateSqliteWasm(sqlite(), host), { store, host, limits });
+    return new WasmEngine(instantiateSqliteWasm(sqlite(), host), { host, limits });
   }
 }
 

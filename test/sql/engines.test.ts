@@ -8,7 +8,7 @@ for (const name of engineNames) {
   t.test(`the build ${name} passes the tests for engines`, (t) => {
     engineConformance(t, {
       make: loadEngine(name),
-      makeLimited: (store, limits) => loadEngine(name, limits)(store),
+      makeLimited: (limits) => loadEngine(name, limits)(),
       declaresTypes: name === 'sqlite-wasm',
     });
     t.end();
@@ -18,7 +18,7 @@ for (const name of engineNames) {
 t.test('both builds have the expected layout of values and functions in memory', (t) => {
   for (const name of engineNames) {
     const store = new PageStore();
-    const engine = loadEngine(name)(store) as WasmEngine;
+    const engine = loadEngine(name)() as WasmEngine;
     engine.connect(store.create('probed'));
     t.equal(engine.readsRowsFromMemory, true, name);
     t.equal(engine.guardsFunctions, true, name);

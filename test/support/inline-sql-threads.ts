@@ -13,7 +13,7 @@ function fails(): never {
 /** SQL threads without threads: each is an engine of its own, and messages arrive in a later turn of the clock. */
 export function inlineSqlThreads(
   clock: Clock,
-  makeEngine: (store: PageStore) => Engine,
+  makeEngine: () => Engine,
   limits: Partial<PageStoreLimits> = {},
 ): CreateSqlThread {
   return (events) => {
@@ -24,7 +24,7 @@ export function inlineSqlThreads(
         if (!ended) run();
       });
     const runner = new StatementRunner({
-      engine: makeEngine(store),
+      engine: makeEngine(),
       store,
       pages: new SharedPages({ read: fails, checksum: fails, isWholeBatch: fails, ask: fails }),
       post: (message: FromSqlThread) => later(() => events.heard(message)),

@@ -9,7 +9,6 @@ import type { EngineLimits } from '../../sql/engines/limits.ts';
 import { instantiateSqliteWasm } from '../../sql/engines/sqlite-wasm.ts';
 import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
-import type { PageStore } from '../../vfs/page-store.ts';
 import { wallClockMs } from '../process/wall-clock.ts';
 
 /** The builds of SQLite that can be chosen. */
@@ -50,14 +49,14 @@ export function loadEngine(
   engine: EngineName | CompiledEngine,
   limits: Partial<EngineLimits> = {},
   openScratchFile?: EngineHost['openScratchFile'],
-): (store: PageStore) => Engine {
+): () => Engine {
   const { module, glue } = typeof engine === 'string' ? compileEngine(engine) : engine;
   const instantiate = (): SqliteBuild =>
     glue === undefined
       ? instantiateSqliteWasm(module, host)
       : instantiateWaSqlite(module, glue, host);
   const whole = { ...host, openScratchFile };
-  return (store) => new WasmEngine(instantiate(), { store, host: whole, limits });
+  return () => new WasmEngine(instantiate(), { host: whole, limits });
 }
 
 function compile(file: string): WebAssembly.Module {

@@ -38,7 +38,7 @@ function run(port: MessagePort, data: SqlThreadData): void {
   store.memory.spillWriter = new SpillWriter(crc);
   const all = { ...limits, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
-    engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(store),
+    engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
     store,
     pages: new SharedPages({
       ...logReading,

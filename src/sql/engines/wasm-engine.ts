@@ -1,5 +1,3 @@
-import { assert } from '../../base/assert.ts';
-import type { PageStore } from '../../vfs/page-store.ts';
 import type { PagedDatabase } from '../../vfs/paged-database.ts';
 import type { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, Engine } from '../engine.ts';
@@ -9,7 +7,6 @@ import type { EngineHost } from './host.ts';
 import { defaultEngineLimits, type EngineLimits } from './limits.ts';
 
 export interface EngineParts {
-  readonly store: PageStore;
   readonly host: EngineHost;
   readonly limits?: Partial<EngineLimits>;
 }
@@ -22,13 +19,11 @@ const option = { doubleQuotedStringsInDml: 1013, doubleQuotedStringsInDdl: 1014 
 export class WasmEngine implements Engine {
   readonly build: string;
   readonly #core: SqliteCore;
-  readonly #store: PageStore;
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
 
-  constructor(build: SqliteBuild, { store, host, limits }: EngineParts) {
+  constructor(build: SqliteBuild, { host, limits }: EngineParts) {
     this.build = build.name;
-    this.#store = store;
     this.#limits = { ...defaultEngineLimits, ...limits };
     this.#core = new SqliteCore(build, host, this.#limits);
     const { cachePages, readerCachePages } = this.#limits;
@@ -59,7 +54,6 @@ export class WasmEngine implements Engine {
   }
 
   connect(database: PagedDatabase, use: ConnectionUse = 'session'): Connection {
-    assert(database.store === this.#store, 'the database is one of this engine');
     const connection = this.#core.open(database);
     try {
       this.#setUp(connection, use);
