@@ -305,6 +305,7 @@ export class Driver implements TransportEvents {
     }
     if (this.#stopped) return;
     for (const outbound of write.then) transport.send(outbound);
+    if (this.#writesUnderWay === 0 && write.then.length > 0) transport.flush();
     this.#handle({ type: 'persisted', write: write.write });
   }
 

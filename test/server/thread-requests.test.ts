@@ -209,6 +209,24 @@ t.test('what has gathered is proposed when its batch leaves, in its place', (t) 
   t.end();
 });
 
+t.test('the transactions of a single writer leave at once, until others write, too', (t) => {
+  const { propose, requests, turn, apply, batches } = bench();
+  const write = (): void => requests.beforeBatch(propose);
+  write();
+  turn();
+  apply([1]);
+  write();
+  t.same(batches(), [[1], [2]]);
+  write();
+  turn();
+  apply([2, 3]);
+  write();
+  t.same(batches(), [[1], [2], [3]], 'the batch waits for the end of the turn');
+  turn();
+  t.same(batches(), [[1], [2], [3], [4]]);
+  t.end();
+});
+
 t.test('a transfer reaches Raft after all proposals that were made before it', (t) => {
   const { propose, turn, requests, sent, batches } = bench();
   for (let i = 0; i < 4; i++) {

@@ -20,8 +20,6 @@ export class BusyPoll {
   readonly #turn = (): void => this.#turned();
   /** The next turn of the event loop comes without waiting for events. */
   #turning = false;
-  /** A client got an answer in this turn of the event loop. */
-  #answered = false;
   /** The time of the last answer. Undefined when a request has arrived since. */
   #answeredAt: Instant | undefined;
   /** The last request arrived within `limitMs` after an answer. */
@@ -33,10 +31,9 @@ export class BusyPoll {
 
   /** A client gets an answer. */
   answered(): void {
-    this.#answered = true;
-    if (this.#turning || this.#parts.limitMs === 0) return;
-    this.#turning = true;
-    this.#parts.clock.nextTurn(this.#turn);
+    if (this.#parts.limitMs === 0) return;
+    this.#answeredAt = this.#parts.clock.now();
+    if (!this.#turning) this.#turned();
   }
 
   /** A client sends a request. */
@@ -48,10 +45,8 @@ export class BusyPoll {
 
   #turned(): void {
     const { clock, othersWork } = this.#parts;
-    if (this.#answered) this.#answeredAt = clock.now();
-    this.#answered = false;
     // When a request has arrived, the loop may sleep. The answer to the request keeps it awake again.
-    this.#turning = this.#quick && this.#isRecent(this.#answeredAt) && !othersWork();
+    this.#turning = this.#quick && !othersWork() && this.#isRecent(this.#answeredAt);
     if (this.#turning) clock.nextTurn(this.#turn);
   }
 

@@ -52,8 +52,10 @@ export class RemoteMachine implements StateMachine {
     const { data } = batch;
     this.#handedOut(data.byteLength);
     // Clients wait for their own proposals. Nobody waits for the entries of another leader.
-    if (batch.tickets.some((ticket) => ticket !== 0)) this.#channel.post(batch, [data]);
-    else this.#channel.postLater(batch, [data]);
+    if (batch.tickets.some((ticket) => ticket !== 0)) {
+      this.#channel.add(batch, [data]);
+      this.#channel.flush();
+    } else this.#channel.postLater(batch, [data]);
   }
 
   transition(transition: Transition): void {

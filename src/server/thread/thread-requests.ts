@@ -38,6 +38,8 @@ export class ThreadRequests implements RaftRequests {
   #proposeGathered: (() => void) | undefined;
   /** How many transactions it has gathered. */
   #gathered = 0;
+  /** The last batch had one transaction, and no other was on its way. Then the next one leaves at once: probably only one client writes. */
+  #wasAlone = false;
   /** The batches that are on their way, the oldest first: the last ticket of each, and `#statements` when it left. */
   #underWay: { readonly last: Ticket; readonly statements: number }[] = [];
   /** Counts reads and transactions: each read asks for the lease. */
@@ -101,6 +103,7 @@ export class ThreadRequests implements RaftRequests {
   #closeBatch(): void {
     const proposeGathered = this.#proposeGathered;
     this.#proposeGathered = undefined;
+    if (this.#waiting > 0) this.#wasAlone = this.#gathered === 1 && this.#underWay.length === 0;
     this.#gathered = 0;
     proposeGathered?.();
     if (this.#proposals.length === 0) return;
@@ -123,7 +126,8 @@ export class ThreadRequests implements RaftRequests {
     if (count === 0 || !this.#mayLeave) return;
     if (this.#gathering !== undefined) return;
     this.#gathering = { since: this.#clock.now(), count };
-    this.#clock.nextTurn(this.#gatherOn);
+    if (this.#underWay.length === 0 && this.#wasAlone) this.#send();
+    else this.#clock.nextTurn(this.#gatherOn);
   }
 
   #sendOrGatherOn(): void {
@@ -136,7 +140,12 @@ export class ThreadRequests implements RaftRequests {
       this.#clock.nextTurn(this.#gatherOn);
       return;
     }
-    this.#gathering = undefined;
+    this.#send();
+  }
+
+  #send(): void {
+    // The state machine proposes during the flush. That must not begin another batch.
     this.#channel.flush();
+    this.#gathering = undefined;
   }
 }
