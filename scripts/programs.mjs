@@ -9,6 +9,8 @@ import { withConstants } from './constants.mjs';
 
 /** In a part, the names on the right are parameters of its function. */
 const define = { 'import.meta.url': 'partUrl', 'import.meta.dirname': 'partFolder' };
+/** Node.js has getters for these globals, and V8 would call them at each use. The block keeps the constants from other scripts. */
+const globals = '{ const { Buffer, performance } = globalThis; ';
 const head =
   '(typeof module === "object" ? module : {}).exports = function (loadPart, require, partUrl, partFolder, keepCompiled) { "use strict"; ';
 
@@ -90,7 +92,7 @@ async function asPart(text, { exports, imports }) {
   }
   await expectConstants(body, found.exports);
   const returned = found.exports.map(({ local, name }) => `${name}: ${local}`).join(', ');
-  return `${head}${before.join(' ')} ${body}\nreturn { ${returned} };\n};\n`;
+  return `${globals}${head}${before.join(' ')} ${body}\nreturn { ${returned} };\n}; }\n`;
 }
 
 /** `a, b as c` */

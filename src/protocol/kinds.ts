@@ -37,10 +37,13 @@ export const uint64: Kind<bigint> = {
   name: 'uint64',
   write(to, value) {
     const at = to.take(8);
-    to.bytes.writeBigUInt64LE(value, at);
+    // Buffer's own method is slower, because it makes several BigInts. It throws for a value that does not fit.
+    if (BigInt.asUintN(64, value) === value) to.view.setBigUint64(at, value, true);
+    else to.bytes.writeBigUInt64LE(value, at);
   },
   read(from) {
-    return from.bytes.readBigUInt64LE(from.take(8));
+    const at = from.take(8);
+    return smallAt(from.bytes, at) ?? from.bytes.readBigUInt64LE(at);
   },
   sample: (random) =>
     (BigInt(random.int(0, 0xffffffff)) << 32n) | BigInt(random.int(0, 0xffffffff)),
@@ -51,13 +54,20 @@ export const int64: Kind<bigint> = {
   name: 'int64',
   write(to, value) {
     const at = to.take(8);
-    to.bytes.writeBigInt64LE(value, at);
+    if (BigInt.asIntN(64, value) === value) to.view.setBigInt64(at, value, true);
+    else to.bytes.writeBigInt64LE(value, at);
   },
   read(from) {
-    return from.bytes.readBigInt64LE(from.take(8));
+    const at = from.take(8);
+    return smallAt(from.bytes, at) ?? from.bytes.readBigInt64LE(at);
   },
   sample: (random) => BigInt.asIntN(64, uint64.sample(random, 0)),
 };
+
+/** The word at this place, if it is below 2^32. Most are, and Buffer's own methods make four BigInts for one. */
+function smallAt(bytes: Buffer, at: number): bigint | undefined {
+  return bytes.readUInt32LE(at + 4) === 0 ? BigInt(bytes.readUInt32LE(at)) : undefined;
+}
 
 /** An unsigned integer that fits into a JavaScript number. Reading a value above 2^53-1 throws a WireError. */
 export const count64: Kind<number> = {

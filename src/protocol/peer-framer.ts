@@ -64,13 +64,13 @@ export class PeerFramer {
     if (preamble === undefined) return undefined;
     // Servers since 1.12 use only 16 bits for the type.
     const type = preamble.readUInt16LE(0);
-    const sizeBytes = preamble.readBigUInt64LE(8);
-    if (sizeBytes === 0n || sizeBytes > BigInt(maxPeerHeaderBytes)) {
+    const sizeBytes = preamble.readUInt32LE(8) + preamble.readUInt32LE(12) * 2 ** 32;
+    if (sizeBytes === 0 || sizeBytes > maxPeerHeaderBytes) {
       throw new WireError(`a header of ${sizeBytes} bytes is not allowed`);
     }
-    if (this.#queue.length < peerPreambleBytes + Number(sizeBytes)) return undefined;
-    this.#queue.take(peerPreambleBytes);
-    return decodePeerHeader(type, this.#queue.take(Number(sizeBytes)));
+    if (this.#queue.length < peerPreambleBytes + sizeBytes) return undefined;
+    this.#queue.skip(peerPreambleBytes);
+    return decodePeerHeader(type, this.#queue.take(sizeBytes));
   }
 
   #nextChunk(remaining: number): SnapshotChunk | undefined {

@@ -200,7 +200,7 @@ export class RowWriter {
   /** Ends the current message. After 'part' another message must follow. */
   end(marker: 'part' | 'done'): void {
     const at = this.#to.take(wordBytes);
-    this.#to.bytes.writeBigUInt64LE(rowsMarker[marker], at);
+    this.#to.view.setBigUint64(at, rowsMarker[marker], true);
     endMessage(this.#to, this.#openStart());
     this.#start = undefined;
   }

@@ -68,7 +68,7 @@ export interface Codec<M extends { readonly kind: PropertyKey }> {
 interface Plan {
   readonly kind: string;
   readonly row: Row;
-  readonly fields: readonly (readonly [string, Kind<unknown>])[];
+  readonly fields: readonly { readonly name: string; readonly kind: Kind<unknown> }[];
 }
 
 /** Makes the codec for a table of messages. */
@@ -78,7 +78,8 @@ export function codecOf<const T extends Record<string, Row>>(table: T): Codec<An
   const byTag = new Map<number, Plan>();
   const types = new Set<number>();
   for (const [kind, row] of Object.entries(table)) {
-    const plan = { kind, row, fields: Object.entries(row.fields) };
+    const fields = Object.entries(row.fields).map(([name, kind]) => ({ name, kind }));
+    const plan = { kind, row, fields };
     byKind.set(kind, plan);
     types.add(row.type);
     for (const schema of row.schemas) {
@@ -88,7 +89,7 @@ export function codecOf<const T extends Record<string, Row>>(table: T): Codec<An
   }
   const planOf = (kind: PropertyKey): Plan => {
     const plan = byKind.get(kind as string);
-    assert(plan !== undefined, `no message named ${String(kind)}`);
+    assert(plan !== undefined, 'the table has this kind of message');
     return plan;
   };
   const read = (type: number, schema: number, from: Reader): M | undefined => {
@@ -124,8 +125,7 @@ function tagOf(type: number, schema: number): number {
 }
 
 function schemaOf({ row }: Plan, message: Record<string, unknown>): number {
-  const [first = 0, ...others] = row.schemas;
-  return others.length === 0 ? first : (message.schema as number);
+  return row.schemas.length > 1 ? (message.schema as number) : (row.schemas[0] ?? 0);
 }
 
 function writeFields(
@@ -134,13 +134,13 @@ function writeFields(
   schema: number,
   message: Record<string, unknown>,
 ): void {
-  for (const [field, kind] of plan.fields) kind.write(to, message[field], schema);
+  for (const { kind, name } of plan.fields) kind.write(to, message[name], schema);
 }
 
 function readFields(plan: Plan, schema: number, from: Reader): Record<string, unknown> {
   const message: Record<string, unknown> = { kind: plan.kind };
   if (plan.row.schemas.length > 1) message.schema = schema;
-  for (const [field, kind] of plan.fields) message[field] = kind.read(from, schema);
+  for (const { kind, name } of plan.fields) message[name] = kind.read(from, schema);
   return message;
 }
 
@@ -149,7 +149,7 @@ function sampleMessage(plan: Plan, random: Random): Record<string, unknown> {
   const schema = schemas[random.int(0, schemas.length - 1)] ?? 0;
   const message: Record<string, unknown> = { kind: plan.kind };
   if (schemas.length > 1) message.schema = schema;
-  for (const [field, kind] of plan.fields) message[field] = kind.sample(random, schema);
+  for (const { kind, name } of plan.fields) message[name] = kind.sample(random, schema);
   return message;
 }
 

@@ -10,6 +10,8 @@ import { assert } from '../base/assert.ts';
 const entryBits = 8;
 export const entriesPerNode = 2 ** entryBits;
 const entryMask = entriesPerNode - 1;
+/** The entries of a tree, by the number of its levels. */
+const capacities = [0, 1, 2, 3, 4].map((levels) => entriesPerNode ** levels);
 
 const nodeBits = 10;
 /** Nodes of one block: 1 MiB. */
@@ -127,7 +129,7 @@ export class TreeChange implements Tree {
 
   /** Makes the tree high enough for this many pages. */
   growTo(pageCount: number): void {
-    while (pageCount >= 2 ** (this.levels * entryBits)) {
+    while (pageCount >= (capacities[this.levels] ?? Number.POSITIVE_INFINITY)) {
       const top = this.#take();
       this.#nodes.set(top, 0, this.root);
       this.root = top;
