@@ -141,7 +141,7 @@ export class Daemon {
       machine.proposeTo(raft.proposer);
       const entering = ClusterEntry.prepare({ ...storage, ...port, raft, place, version });
       // Meanwhile the Raft thread loads its program and its log.
-      const sql = startSql(config, { directory: directory.path, logger, store });
+      const sql = startSql(config, { ...parts, directory: directory.path, store });
       const entry = await entering;
       const built = {
         ...port,

@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os';
 import type { Logger } from '../base/logger.ts';
+import type { LongWork } from '../gateway/ports/long-work.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { ThreadPool } from '../sql/thread/thread-pool.ts';
@@ -21,13 +22,16 @@ export interface StartedSql {
   readonly createEngine: () => Engine;
   /** Run long statements. */
   readonly sqlThreads: ThreadPool;
-  readonly longWork: MainThreadPriority;
+  /** Undefined: the main thread keeps its priority. */
+  readonly longWork: LongWork | undefined;
   /** See `practiseRequests`. */
   readonly practise: () => Promise<void>;
 }
 
 /** The parts of the server that SQLite uses. */
 interface SqlParts {
+  /** The server is a part of an application, and must not take the processors from it. */
+  readonly isEmbedded?: boolean;
   readonly store: PageStore;
   readonly logger: Logger;
   /** The directory for scratch files. */
@@ -35,10 +39,11 @@ interface SqlParts {
 }
 
 /** Compiles SQLite, and makes what runs it. @throws UsageError when its package is not installed */
-export function startSql(config: Config, { directory, logger, store }: SqlParts): StartedSql {
+export function startSql(config: Config, parts: SqlParts): StartedSql {
+  const { directory, isEmbedded, logger, store } = parts;
   const compiled = compileEngine(config.engine);
   const limits = engineLimits(config);
-  const longWork = new MainThreadPriority();
+  const longWork = isEmbedded === true ? undefined : new MainThreadPriority();
   const createEngine = loadEngine(compiled, limits);
   const engine = createEngine();
   return {

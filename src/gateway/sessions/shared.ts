@@ -36,7 +36,7 @@ export interface SharedParts {
   /** Undefined: the main thread runs all statements to their end. */
   readonly sqlThreads?: SqlThreads | undefined;
   /** Hears when a session sends a whole database. */
-  readonly longWork?: LongWork;
+  readonly longWork?: LongWork | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onAudit?: (event: AuditEvent) => void;

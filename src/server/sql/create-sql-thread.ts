@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
+import type { LongWork } from '../../gateway/ports/long-work.ts';
 import type { FromSqlThread, Job } from '../../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../../sql/thread/thread-pool.ts';
 import { endUse, newUse } from '../../vfs/temporary-space.ts';
 import { setThreadPriority } from '../process/thread-priority.ts';
-import type { MainThreadPriority } from './main-thread-priority.ts';
 import type { SqlThreadData } from './sql-worker.ts';
 import { statementPriority } from './statement-priority.ts';
 
@@ -22,7 +22,7 @@ const STACK_MIB = 4;
 export function sqlThreadCreator(
   data: Omit<SqlThreadData, 'turn'>,
   logger: Logger,
-  priority: MainThreadPriority,
+  longWork: LongWork | undefined,
 ): CreateSqlThread {
   const program = isSource
     ? new URL('./sql-worker.ts', import.meta.url)
@@ -45,7 +45,7 @@ export function sqlThreadCreator(
       worker.on('message', (message: FromSqlThread | number) => {
         if (typeof message === 'number') events.cannotRead(message);
         else {
-          if (message.type !== 'rows') priority.end(worker);
+          if (message.type !== 'rows') longWork?.end(worker);
           events.heard(message);
         }
       });
@@ -53,7 +53,7 @@ export function sqlThreadCreator(
     });
     worker.on('error', (error) => logger.error({ err: error }, 'an SQL thread has failed'));
     worker.on('exit', () => {
-      priority.end(worker);
+      longWork?.end(worker);
       endUse(temporaryUse);
       events.ended();
     });
@@ -61,7 +61,7 @@ export function sqlThreadCreator(
     return {
       // The values of parameters may be long. They move to the thread without another copy.
       post: (message) => {
-        if (message.type === 'run') priority.begin(worker);
+        if (message.type === 'run') longWork?.begin(worker);
         worker.postMessage(message, message.type === 'run' ? [valuesOf(message.job)] : []);
       },
       terminate: () => void worker.terminate(),

@@ -1,4 +1,5 @@
 import { getPriority } from 'node:os';
+import type { LongWork } from '../../gateway/ports/long-work.ts';
 import { wakeSoon } from '../process/prompt-threads.ts';
 import { setThreadPriority } from '../process/thread-priority.ts';
 
@@ -16,7 +17,7 @@ const keepMs = 1000;
  * At other times nothing is raised: then the main thread would only take the processor from the Raft thread, and from clients on this
  * machine.
  */
-export class MainThreadPriority {
+export class MainThreadPriority implements LongWork {
   /** Without the addon, all threads that start meanwhile would have the higher priority, too. */
   #mayRaise = wakeSoon();
   readonly #usual = getPriority();
