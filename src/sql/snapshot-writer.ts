@@ -81,10 +81,10 @@ export function unreadableSnapshot(reason: string): SnapshotData {
   };
 }
 
-/** Copies of the pages from `first` on, as many as one slice holds. */
-export function sliceOf(image: Image, first: number): Buffer {
+/** Copies of the pages from `first` on, as many as one slice holds. @param used an earlier slice that may be overwritten */
+export function sliceOf(image: Image, first: number, used?: Buffer): Buffer {
   const count = Math.min(pagesPerSlice, image.pageCount - first + 1);
-  const slice = Buffer.allocUnsafe(count * pageBytes);
+  const slice = used?.length === count * pageBytes ? used : Buffer.allocUnsafe(count * pageBytes);
   for (let i = 0; i < count; i++) image.copyPage(first + i, slice, i * pageBytes);
   return slice;
 }

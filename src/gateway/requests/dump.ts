@@ -14,12 +14,15 @@ import { waitFor } from '../waiting/waits.ts';
 const maxBodyBytes = 0xffff_ffff * wordBytes;
 
 /**
- * When a copy has used the main thread for this time, it rests. A thread that always works gets no processor at once when others want one, too,
- * and then all requests wait.
+ * A copy rests as soon as it owes a rest of this length, the shortest that a timer knows. A thread that always works gets no processor at once when
+ * others want one, too, and then all requests wait.
  */
-const restAfterMs = 1;
+const shortestRestMs = 1;
 
-/** The rest takes so many times as long as the work before it. `busy`: other requests have come meanwhile. */
+/** The server counts as busy for this time after a request of another client. */
+const busyForMs = 20;
+
+/** The rest takes so many times as long as the work before it. */
 const restFactor = { busy: 4, idle: 1 } as const;
 
 /**
@@ -51,17 +54,20 @@ function* sendPages(session: Session, image: Image): Steps {
   const { clock, times } = session.shared;
   let usedMs = 0;
   let servedMs = times.phases.running;
+  let busyUntil = 0;
+  // New memory for each slice would make V8 collect garbage again and again.
+  let sent: Buffer | undefined;
   for (let first = 1; first <= image.pageCount; ) {
     const beganAt = clock.now();
-    const slice = sliceOf(image, first);
-    session.answers.send(slice);
+    const slice = sliceOf(image, first, sent);
+    sent = session.answers.send(slice) ? slice : undefined;
     first += slice.length / pageBytes;
     usedMs += clock.now() - beganAt;
     yield* session.sendPart(undefined);
-    if (usedMs < restAfterMs) continue;
-    const { running } = times.phases;
-    const restMs = usedMs * (running > servedMs ? restFactor.busy : restFactor.idle);
-    servedMs = running;
+    if (times.phases.running > servedMs) busyUntil = beganAt + busyForMs;
+    servedMs = times.phases.running;
+    const restMs = usedMs * (beganAt < busyUntil ? restFactor.busy : restFactor.idle);
+    if (restMs < shortestRestMs) continue;
     yield* session.task.pause((waiter) => waitFor(clock, restMs, waiter), undefined);
     usedMs = 0;
   }

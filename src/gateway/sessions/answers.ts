@@ -25,10 +25,10 @@ export class Answers {
     responses.write(this.writer, response);
   }
 
-  /** Sends a complete long answer without copying it. */
-  send(bytes: Uint8Array): void {
+  /** Sends a complete long answer without copying it. True: the network has taken it, and the caller may change the bytes. */
+  send(bytes: Uint8Array): boolean {
     this.flush();
-    this.#output.write(bytes);
+    return this.#output.write(bytes);
   }
 
   /** Sends what was written. */
