@@ -11,7 +11,7 @@ import { type Cell, nameOf, titles } from './cells.ts';
 import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
 import { etcd } from './etcd.ts';
 import { cKind, ourKind } from './kinds.ts';
-import { buildLoad, prepareTables, runLoad } from './load.ts';
+import { buildLoad, type LoadReport, prepareTables, runLoad } from './load.ts';
 import { compile } from './native.ts';
 import { type Spread, spreadOf } from './report.ts';
 import { type Surroundings, surroundingsFor } from './surroundings.ts';
@@ -86,15 +86,16 @@ const results = join(import.meta.dirname, 'results');
 mkdirSync(results, { recursive: true });
 const places: Surroundings[] = [];
 const running = new Map<Name, RunningCluster>();
-/** Operations a second, by cell and server: one figure for each round. */
-const figures = new Map<string, number[]>();
+/** By server and cell: one report for each round. */
+const figures = new Map<string, LoadReport[]>();
 
-async function measure(name: Name, cell: Cell, forMs: number): Promise<number> {
+const perSecond = ({ operations, seconds }: LoadReport): number => operations / seconds;
+
+async function measure(name: Name, cell: Cell, forMs: number): Promise<LoadReport> {
   const cluster = running.get(name);
   if (cluster === undefined) throw new Error(`${name} does not run`);
   const { load } = contestants[name];
-  const { operations, seconds } = await runLoad(cluster, cell, forMs, undefined, load);
-  return operations / seconds;
+  return runLoad(cluster, cell, forMs, undefined, load);
 }
 
 /** Which servers take part in a cell: etcd has neither SQL nor transactions. */
@@ -103,8 +104,10 @@ function namesFor(cell: Cell): Name[] {
   return isCompared ? ['ceiling', 'dqlited', 'C', 'etcd'] : ['ceiling', 'dqlited', 'C'];
 }
 
-function ratio(of: Name, to: Name, cell: Cell): Spread {
-  const [above = [], below = []] = [of, to].map((name) => figures.get(`${name} ${nameOf(cell)}`));
+function ratio(of: Name, to: Name, cell: Cell, figureOf = perSecond): Spread {
+  const [above = [], below = []] = [of, to].map((name) =>
+    figures.get(`${name} ${nameOf(cell)}`)?.map(figureOf),
+  );
   return spreadOf(above.map((figure, round) => figure / (below[round] ?? Number.NaN)));
 }
 
@@ -145,6 +148,7 @@ const head = [
   'possible',
   'dqlited',
   'of what is possible',
+  'p99 wait / C',
 ];
 const rows = goals
   .filter((goal) => wanted.some((cell) => nameOf(cell) === nameOf(goal)))
@@ -156,7 +160,8 @@ const rows = goals
     text(ratio('ceiling', goal.than, goal)),
     text(ratio('dqlited', goal.than, goal)),
     text(ratio('dqlited', 'ceiling', goal)),
+    text(ratio('dqlited', 'C', goal, ({ p99WaitUs }) => p99WaitUs)),
   ]);
 process.stdout.write(`${table([head, ...rows])}\n`);
 for (const [key, all] of figures)
-  process.stdout.write(`${key}: ${number(spreadOf(all).median)}/s\n`);
+  process.stdout.write(`${key}: ${number(spreadOf(all.map(perSecond)).median)}/s\n`);

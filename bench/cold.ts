@@ -1,9 +1,11 @@
 /**
- * How fast a server is in its first second, beside a later one: after a start, and after it has become the leader.
+ * How fast a server is in its first second, beside a later one: after a start, after a pause without clients, and after it has
+ * become the leader.
  * Usage: node --import=tsx bench/cold.ts [--rounds N] [--seconds N] [--workloads LIST] [--connections N] [--checkout DIR]
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Cluster } from '../src/admin/cluster.ts';
 import { titles, type Workload } from './cells.ts';
@@ -27,6 +29,9 @@ const seconds = Number(values.seconds);
 const connections = Number(values.connections);
 const kind = ourKind({ checkout: values.checkout && resolve(values.checkout) });
 
+/** An idle server collects its garbage within this time. */
+const PAUSE_MS = 20_000;
+
 /** Operations in the first and in the last second of one load. */
 interface Ends {
   readonly first: number;
@@ -38,8 +43,9 @@ mkdirSync(results, { recursive: true });
 buildLoad();
 const rows: string[][] = [];
 for (const workload of values.workloads.split(',') as Workload[]) {
-  const after: Record<'a start' | 'a change of leader', Ends[]> = {
+  const after: Record<'a start' | 'a pause' | 'a change of leader', Ends[]> = {
     'a start': [],
+    'a pause': [],
     'a change of leader': [],
   };
   for (let round = 0; round < Number(values.rounds); round++) {
@@ -48,6 +54,8 @@ for (const workload of values.workloads.split(',') as Workload[]) {
     try {
       await prepareTables(servers);
       after['a start'].push(await measure(servers, workload));
+      await pause(PAUSE_MS);
+      after['a pause'].push(await measure(servers, workload));
       await new Cluster(servers.addresses).transfer(0n, AbortSignal.timeout(10_000));
       after['a change of leader'].push(await measure(servers, workload));
     } finally {
