@@ -97,6 +97,9 @@ export declare class DurableWriter {
  */
 export declare function lockFile(descriptor: number): boolean;
 
+/** Whether nobody else has this file open, in this process or in another one. Also false when the system does not tell. */
+export declare function isOpenOnce(descriptor: number): boolean;
+
 /**
  * Gives memory back that the C library keeps after it was freed. It does this on a thread of its own: it may take some 100 ms, and other
  * threads wait when they need memory meanwhile. So call it when the process is idle.

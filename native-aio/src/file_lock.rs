@@ -1,4 +1,4 @@
-//! Locks files with `flock`, which Node.js cannot do.
+//! Locks files, and finds out whether others use them. Node.js can do neither.
 
 use napi::bindgen_prelude::{Error, Result, Status};
 use napi_derive::napi;
@@ -17,6 +17,22 @@ pub fn lock_file(descriptor: i32) -> Result<bool> {
         return Ok(false);
     }
     Err(Error::new(Status::GenericFailure, error.to_string()))
+}
+
+/// The same number on all architectures for which the addon is built. libc does not have it.
+const F_SETSIG: libc::c_int = 10;
+
+/// Whether nobody else has this file open, in this process or in another one. Also false when the system does not tell.
+#[napi]
+pub fn is_open_once(descriptor: i32) -> bool {
+    // The kernel gives a write lease only to the only user of a file. If somebody opens the file during the lease, this
+    // process gets a signal. The usual SIGIO would end it, and SIGURG is ignored.
+    // SAFETY: the calls use no memory, and return an error for a wrong descriptor.
+    unsafe {
+        libc::fcntl(descriptor, F_SETSIG, libc::SIGURG) == 0
+            && libc::fcntl(descriptor, libc::F_SETLEASE, libc::F_WRLCK) == 0
+            && libc::fcntl(descriptor, libc::F_SETLEASE, libc::F_UNLCK) == 0
+    }
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ import { needsFlush } from './device-cache.ts';
 import type { Disk, LogFile, ReadableFile, WritableFile } from './disk.ts';
 import { blockBytes } from './disk.ts';
 import { DiskFullError } from './errors.ts';
+import { removeInSteps } from './free-in-steps.ts';
 import { closeDescriptor, NodeDisk, openDescriptor } from './node-disk.ts';
 
 type Settle = (result: number) => void;
@@ -110,7 +111,7 @@ export class NativeDisk implements Disk {
   }
 
   remove(path: string): Promise<void> {
-    return this.#node.remove(path);
+    return removeInSteps(this.#node, path, (descriptor) => this.#addon.isOpenOnce(descriptor));
   }
 
   syncDirectory(directory: string): Promise<void> {
