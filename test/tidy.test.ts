@@ -45,7 +45,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'server/process': ['base', 'native'],
   'server/settings': ['base', 'certificates'],
   'server/sockets': ['base', 'native'],
-  'server/sql': ['base', 'storage', 'vfs', 'sql', 'server/process'],
+  'server/sql': ['base', 'storage', 'vfs', 'sql', 'gateway/ports', 'server/process'],
   'server/tls': [
     ...['base', 'native', 'client', 'certificates'],
     ...['server/process', 'server/settings'],

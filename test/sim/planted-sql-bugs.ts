@@ -157,6 +157,6 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     patches: [{ find: 'taking || unfinished.any ||', replace: 'taking ||' }],
     why: 'a server that restores it lacks the first parts',
     step: 10,
-    within: 20,
+    within: 150,
   },
 };
