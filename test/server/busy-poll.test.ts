@@ -3,6 +3,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import pino from 'pino';
 import t from 'tap';
 import { anybody } from '../../src/gateway/ports/access.ts';
+import { AnswerGroup } from '../../src/server/clients/answer-group.ts';
 import { BusyPoll } from '../../src/server/clients/busy-poll.ts';
 import { ClientConnection } from '../../src/server/clients/client-connection.ts';
 import { originOf } from '../../src/server/clients/client-origin.ts';
@@ -124,6 +125,7 @@ t.test('a connection reports each request and each answer', async (t) => {
     },
     startReading: readStatically,
     busyPoll: { asked: () => reported.push('asked'), answered: () => reported.push('answered') },
+    answerGroup: new AnswerGroup(new VirtualClock()),
     logger: pino({ level: 'silent' }),
   });
   t.teardown(() => {

@@ -12,6 +12,7 @@ import { Writer } from '../../protocol/words.ts';
 import { type ConnectionWriter, SocketWriter } from '../sockets/direct-writes.ts';
 import type { Reading, StartReading } from '../sockets/reading.ts';
 import { readTls, TlsWriter } from '../sockets/tls-connection.ts';
+import type { AnswerGroup, GroupMember } from './answer-group.ts';
 import type { BusyPoll } from './busy-poll.ts';
 import type { ClientOrigin } from './client-origin.ts';
 import type { Accepted } from './listener.ts';
@@ -46,6 +47,7 @@ export interface ClientConnectionParts {
   readonly speaksOther: SpeaksOther;
   readonly startReading: StartReading;
   readonly busyPoll: Pick<BusyPoll, 'asked' | 'answered'>;
+  readonly answerGroup: AnswerGroup;
   readonly logger: Logger;
 }
 
@@ -56,7 +58,7 @@ const LAST_ANSWERS_MS = 10_000;
  * One accepted connection. Carries bytes between a socket and the session of the client. The session begins with the first
  * bytes, if they are dqlite's protocol.
  */
-export class ClientConnection implements Accepted, Output {
+export class ClientConnection implements Accepted, GroupMember, Output {
   readonly #parts: ClientConnectionParts;
   readonly #origin: ClientOrigin;
   readonly #reading: Reading;
@@ -68,6 +70,8 @@ export class ClientConnection implements Accepted, Output {
   #refused = false;
   #listening = true;
   readonly #writer: ConnectionWriter;
+  /** An answer that leaves together with those to other clients. */
+  #waiting: Uint8Array | undefined;
   #receivedCount = 0;
   readonly #onClose = (): void => this.#requests?.close();
 
@@ -113,6 +117,19 @@ export class ClientConnection implements Accepted, Output {
   }
 
   write(bytes: Uint8Array): boolean {
+    this.sendWaiting();
+    if (!this.#parts.answerGroup.add(this, bytes.length)) return this.#send(bytes);
+    this.#waiting = bytes;
+    return false;
+  }
+
+  sendWaiting(): void {
+    const bytes = this.#waiting;
+    this.#waiting = undefined;
+    if (bytes !== undefined) this.#send(bytes);
+  }
+
+  #send(bytes: Uint8Array): boolean {
     this.#busyPoll.answered();
     return this.#writer.write(bytes);
   }
@@ -122,6 +139,8 @@ export class ClientConnection implements Accepted, Output {
   }
 
   readNow(): Buffer | undefined {
+    // A long statement blocks the event loop. The answers to other clients must not wait for its end.
+    this.#parts.answerGroup.send();
     return this.#reading.readNow();
   }
 
@@ -140,6 +159,7 @@ export class ClientConnection implements Accepted, Output {
   }
 
   close(): void {
+    this.sendWaiting();
     const { socket } = this.#reading;
     // With TLS, bytes wait for a turn of the event loop even if the client reads.
     if (this.bufferedBytes > 0 && this.#origin.tls === undefined) {
@@ -183,6 +203,7 @@ export class ClientConnection implements Accepted, Output {
 
   /** Returns the connection as a paused socket for another owner. */
   #release(): Socket {
+    this.sendWaiting();
     const before = this.#reading.socket;
     before.removeAllListeners('data').removeAllListeners('drain').off('close', this.#onClose);
     const socket = this.#reading.handOver();

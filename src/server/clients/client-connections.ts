@@ -1,4 +1,6 @@
 import type { Socket } from 'node:net';
+import { nodeClock } from '../process/node-clock.ts';
+import { AnswerGroup } from './answer-group.ts';
 import { ClientConnection, type ClientConnectionParts } from './client-connection.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
 import { OtherProtocols, type OtherProtocolsParts } from './other-protocols.ts';
@@ -9,7 +11,10 @@ const POLL_MS = 10;
 const QUIET_MS = 100;
 
 /** The parts that `ClientConnections` works with. */
-export type ClientConnectionsParts = Omit<ClientConnectionParts, 'refusalOf' | 'speaksOther'> &
+export type ClientConnectionsParts = Omit<
+  ClientConnectionParts,
+  'answerGroup' | 'refusalOf' | 'speaksOther'
+> &
   Omit<OtherProtocolsParts, 'accept'>;
 
 /** The open connections of this server, and what happens to them when the server stops. */
@@ -22,6 +27,7 @@ export class ClientConnections {
     const others = new OtherProtocols({ ...parts, accept });
     this.#parts = {
       ...parts,
+      answerGroup: new AnswerGroup(nodeClock),
       refusalOf: (origin) => others.refusalOf(origin),
       speaksOther: (...connection) => others.serve(...connection),
     };
