@@ -184,7 +184,10 @@ t.test('pure folders import nothing of Node', (t) => {
 });
 
 t.test('no file of code is longer than 400 lines', (t) => {
-  const long = code.filter((path) => read(path).split('\n').length > 401);
+  // A file that is printed from a table grows with the table.
+  const printed = printedPages().map(({ file }) => file);
+  const written = code.filter((path) => !printed.includes(path));
+  const long = written.filter((path) => read(path).split('\n').length > 401);
   t.strictSame(long, []);
   t.end();
 });

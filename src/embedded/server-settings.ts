@@ -366,6 +366,12 @@ export interface ServerSettings {
    */
   readonly sqlThreads?: number;
   /**
+   * How long a commit may wait for the next transactions of a long queue, in milliseconds; 0: never.
+   * A commit waits only while at least four other sessions wait for the write lock of its database. Their transactions then share one write to the disks, and the queue moves faster.
+   * Default: `5`
+   */
+  readonly commitDelay?: number;
+  /**
    * How long the server stays awake for the next request after an answer, in microseconds; 0: never.
    * The server stays awake only while requests arrive that quickly. This makes clients faster that wait for each answer before the next request. It takes processor time that would be idle, which costs money on some hosts.
    * Default: 100, or 0 with only one processor

@@ -99,6 +99,8 @@ export function machineLimits(config: Config): StateMachineLimits {
     maxSpeculativeTransactions: config.maxUncommittedTransactions,
     maxSpeculativePages: config.maxUncommittedPages,
     maxDatabases: config.maxDatabases,
+    // With fewer writers in the queue the delay would be a large part of the time that a transaction takes.
+    commitDelay: { ms: config.commitDelay, writers: 4 },
   };
 }
 

@@ -1,8 +1,11 @@
 import { assert } from '../base/assert.ts';
+import type { Clock } from '../base/clock.ts';
+import { SharedArena } from '../base/shared-arena.ts';
 import type { Allocate } from '../protocol/commands.ts';
 import type { UnencodedPart } from '../protocol/unencoded-part.ts';
 import type { Ticket } from '../raft/events.ts';
 import type { Proposer } from '../raft/ports.ts';
+import { CommitDelay, type CommitDelayLimits } from './commit-delay.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Replica } from './replica.ts';
 
@@ -11,9 +14,8 @@ export interface ProposalsParts {
   /** False while this server must not propose anything: parts wait. */
   readonly mayPropose: () => boolean;
   readonly propose: (command: Buffer | UnencodedPart, replica: Replica) => Ticket;
-  /** Memory for commands. */
-  readonly allocate: Allocate;
-  readonly nextTurn: (run: () => void) => void;
+  readonly clock: Clock;
+  readonly commitDelay: CommitDelayLimits | undefined;
   /** Its `beforeBatch` says when small transactions leave. */
   readonly proposer: () => Pick<Proposer, 'beforeBatch'> | undefined;
   /** Called for each transaction that is one proposal, or a part of one. `by`: its session. */
@@ -43,6 +45,9 @@ const partsUntilQuiet = 256;
  */
 export class Proposals {
   readonly #parts: ProposalsParts;
+  readonly #delay: CommitDelay;
+  /** Memory for commands. The Raft thread reads a command there without a copy. */
+  readonly #commands = new SharedArena();
   /** The proposals that Raft has not committed yet, the oldest first. */
   #proposed: { readonly ticket: Ticket; readonly of: Outgoing }[] = [];
   /** Small transactions that leave with the next batch. The log gets all transactions in their order. */
@@ -59,16 +64,23 @@ export class Proposals {
   /** Parts that were sent since the last transaction that is one proposal. */
   #sentSinceSmall = aloneAfterParts;
 
+  readonly #allocate: Allocate = (size) => this.#commands.allocate(size);
   readonly #onReady = (): void => this.goOn();
   readonly #onBatch = (): void => this.#proposeGathered();
 
   constructor(parts: ProposalsParts) {
     this.#parts = parts;
+    this.#delay = new CommitDelay(parts.clock, parts.commitDelay, () => this.#release());
   }
 
   /** Raft has not committed everything yet. */
   get pending(): boolean {
     return this.#proposed.length + this.#gathered.length + this.#waiting.size > 0;
+  }
+
+  /** Raft works on a proposal, or will in a moment. */
+  get underWay(): boolean {
+    return this.#delay.isRunning ? this.#proposed.length > 0 : this.pending;
   }
 
   add(outgoing: Outgoing): void {
@@ -84,6 +96,12 @@ export class Proposals {
 
   #gather(outgoing: Outgoing): void {
     if (this.#gathered.at(-1)?.join(outgoing) !== true) this.#gathered.push(outgoing);
+    if (!this.#delay.delays(outgoing.replica)) this.#release();
+  }
+
+  /** Lets the gathered transactions leave with the next batch. */
+  #release(): void {
+    this.#delay.end();
     const proposer = this.#parts.proposer();
     if (proposer?.beforeBatch === undefined) this.#proposeGathered();
     else proposer.beforeBatch(this.#onBatch);
@@ -92,6 +110,7 @@ export class Proposals {
   #proposeGathered(): void {
     const gathered = this.#gathered;
     if (gathered.length === 0) return;
+    this.#delay.end();
     this.#gathered = [];
     for (const outgoing of gathered) this.#propose(outgoing);
   }
@@ -101,6 +120,8 @@ export class Proposals {
    * disks have the first one while the next one is encoded.
    */
   goOn(): void {
+    // A handover must find all transactions that have ended before it.
+    if (this.#delay.isRunning && !this.#parts.mayPropose()) this.#release();
     if (this.#goesOn) return;
     while (this.#waiting.size > 0 && this.#parts.mayPropose()) {
       const next = this.#next();
@@ -122,7 +143,7 @@ export class Proposals {
 
   #goOnLater(): void {
     this.#goesOn = true;
-    this.#parts.nextTurn(() => {
+    this.#parts.clock.nextTurn(() => {
       this.#goesOn = false;
       this.goOn();
     });
@@ -148,6 +169,7 @@ export class Proposals {
    */
   clear(): ReadonlyMap<Replica, number> {
     const begun = this.#unfinished.filter(({ committed }) => committed > 0);
+    this.#delay.end();
     this.#proposed = [];
     this.#gathered = [];
     this.#waiting = new Map();
@@ -183,8 +205,7 @@ export class Proposals {
       this.#sentSinceQuiet++;
       this.#sentSinceSmall++;
     } else this.#sentSinceSmall = 0;
-    const { allocate, propose } = this.#parts;
-    const ticket = propose(outgoing.next(allocate), outgoing.replica);
+    const ticket = this.#parts.propose(outgoing.next(this.#allocate), outgoing.replica);
     this.#proposed.push({ ticket, of: outgoing });
     if (outgoing.parts === 1) {
       for (const by of outgoing.sessions) this.#parts.onProposed(ticket, by);

@@ -27,6 +27,10 @@ export class Replica {
   lastWriteMs = 0;
   /** Called after a commit when `hasRoom` is true: the next write transaction may start. */
   onRoom: (() => void) | undefined;
+  /** Called when a session has to wait for the commit of another session's transaction. */
+  onCommitNeeded: (() => void) | undefined;
+  /** How many sessions wait for the write lock. The gateway sets this. */
+  waitingWriters = (): number => 0;
   readonly #limits: SpeculationLimits;
   #transactions = 0;
   #pages = 0;

@@ -1,4 +1,5 @@
 import type { TraceLine } from '../base/trace.ts';
+import type { CommitDelayLimits } from './commit-delay.ts';
 import type { FilingParts } from './page-filing.ts';
 import type { SpeculationLimits } from './replica.ts';
 
@@ -35,4 +36,6 @@ export interface StateMachineParts extends FilingParts {
 export interface StateMachineLimits extends SpeculationLimits {
   /** Clients cannot write to a new database when this many databases hold data. Entries of other leaders still can. */
   readonly maxDatabases: number;
+  /** Undefined: no transaction waits for others. */
+  readonly commitDelay?: CommitDelayLimits;
 }

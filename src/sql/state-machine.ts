@@ -1,7 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { WireError } from '../base/errors.ts';
 import type { Index, Term } from '../base/ids.ts';
-import { SharedArena } from '../base/shared-arena.ts';
 import { counted } from '../base/trace.ts';
 import { addTime, pageBytes } from '../protocol/commands.ts';
 import type { EntryName } from '../protocol/log.ts';
@@ -36,8 +35,6 @@ export class SqlStateMachine implements StateMachine {
    */
   onApplied: ((index: Index) => void) | undefined;
   readonly #parts: StateMachineParts;
-  /** Memory for commands. The Raft thread reads a command there without a copy. */
-  readonly #commands = new SharedArena();
   readonly #marks = new SnapshotMarks();
   readonly #filing: PageFiling;
   readonly #deleted: DeletedData;
@@ -45,14 +42,7 @@ export class SqlStateMachine implements StateMachine {
   #proposer: Proposer | undefined;
   #listener: StateMachineListener | undefined;
   /** The transactions of this server's clients that Raft has not committed yet. */
-  readonly #proposals = new Proposals({
-    mayPropose: () => this.leadingTerm !== undefined && !this.transferring && !this.refusesWrites,
-    propose: (command, replica) => this.#propose(command, replica),
-    allocate: (size) => this.#commands.allocate(size),
-    nextTurn: (run) => this.#parts.clock.nextTurn(run),
-    proposer: () => this.#proposer,
-    onProposed: (ticket, by) => this.#parts.trace?.(`${by}: leaves as proposal ${ticket}`),
-  });
+  readonly #proposals: Proposals;
   readonly #remote: RemoteEntries;
   #transition: Transition | undefined;
   #appliedIndex = 0 as Index;
@@ -65,6 +55,13 @@ export class SqlStateMachine implements StateMachine {
 
   constructor(parts: StateMachineParts) {
     this.#parts = parts;
+    this.#proposals = new Proposals({
+      ...{ clock: parts.clock, commitDelay: parts.limits.commitDelay },
+      mayPropose: () => this.leadingTerm !== undefined && !this.transferring && !this.refusesWrites,
+      propose: (command, replica) => this.#propose(command, replica),
+      proposer: () => this.#proposer,
+      onProposed: (ticket, by) => parts.trace?.(`${by}: leaves as proposal ${ticket}`),
+    });
     this.#deleted = new DeletedData(parts);
     this.#filing = new PageFiling(parts, this.#deleted.freed, () => {
       for (const replica of this.#replicas.values()) replica.wakeCommitted();
@@ -135,9 +132,9 @@ export class SqlStateMachine implements StateMachine {
     return this.#held !== undefined;
   }
 
-  /** Raft has not committed all transactions of this server's clients yet. */
+  /** Raft works on transactions of this server's clients. Those that wait for others to follow do not count. */
   get committing(): boolean {
-    return this.#proposals.pending;
+    return this.#proposals.underWay;
   }
 
   /** No transaction begins to go into the log in parts until `PageStore.takesParts` is set again. */
@@ -236,7 +233,7 @@ export class SqlStateMachine implements StateMachine {
     }
     this.#proposals.goOn();
     this.#filing.watch();
-    if (!this.committing) this.#deleted.look(touched);
+    if (!this.#proposals.pending) this.#deleted.look(touched);
   }
 
   untilRoom(): Promise<void> | undefined {

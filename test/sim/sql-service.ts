@@ -64,6 +64,7 @@ export class SqlService implements Service {
         maxDatabases: 4,
         maxSpeculativeTransactions,
         maxSpeculativePages: 1000,
+        commitDelay: { ms: maxSpeculativeTransactions % 4 === 1 ? 5 : 0, writers: 1 },
       },
       onStopped: stopped,
     });

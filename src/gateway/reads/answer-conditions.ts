@@ -101,6 +101,7 @@ export class AnswerConditions {
     const { replica, task } = this.#parts;
     const version = this.#newest;
     this.#awaitedCommit = true;
+    if (!this.#hasWritten) replica.onCommitNeeded?.();
     yield* task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
   }
 

@@ -142,7 +142,9 @@ export class Shared {
     if (locks === undefined) {
       const { clock } = this;
       const turn = new WriteLock({ hasRoom: true, onRoom: undefined }, clock);
-      locks = { lock: new WriteLock(replica, clock), turn };
+      const lock = new WriteLock(replica, clock);
+      replica.waitingWriters = () => lock.waiting;
+      locks = { lock, turn };
       this.#writeLocks.set(replica, locks);
     }
     return locks;

@@ -273,6 +273,13 @@ export const settings = {
     doc: 'Threads for long SQL statements, started when they are needed; 0: all run on the main thread',
     note: 'A statement that takes more than some milliseconds moves to such a thread, so that other requests do not wait for it. When all threads are busy, the next long statement waits. The last quarter of the threads is for clients that have none; all connections of one user, or from one host, count as one client.',
   }),
+  commitDelay: setting({
+    kind: integer('MS', 0, 1000),
+    fallback: 5,
+    group: 'operation',
+    doc: 'How long a commit may wait for the next transactions of a long queue, in milliseconds; 0: never',
+    note: 'A commit waits only while at least four other sessions wait for the write lock of its database. Their transactions then share one write to the disks, and the queue moves faster.',
+  }),
   busyPoll: optional({
     kind: integer('US', 0, 10_000),
     unset: '100, or 0 with only one processor',

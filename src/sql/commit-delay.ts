@@ -1,0 +1,64 @@
+import type { Clock, Timer } from '../base/clock.ts';
+import type { Replica } from './replica.ts';
+
+export interface CommitDelayLimits {
+  /** The longest delay. 0: there is none. */
+  readonly ms: number;
+  /** A transaction has a delay only if at least so many sessions wait for the write lock. */
+  readonly writers: number;
+}
+
+/** After a delay has held up a session, so many transactions have no delay. Sessions that read in their transactions usually do so again. */
+const transactionsWithoutDelay = 200;
+
+/**
+ * Decides whether a finished transaction waits for the next ones. When many sessions wait for the write lock, their transactions follow each
+ * other closely. Together they need one entry and one sync, and the session that has the lock gets a processor sooner. See
+ * docs/decisions/0057-commit-delay.md.
+ */
+export class CommitDelay {
+  readonly #clock: Clock;
+  readonly #limits: CommitDelayLimits;
+  readonly #release: () => void;
+  #timer: Timer | undefined;
+  /** So many of the next transactions have no delay. */
+  #toSkip = 0;
+
+  readonly #onNeeded = (): void => {
+    if (this.#timer === undefined) return;
+    this.#toSkip = transactionsWithoutDelay;
+    this.#release();
+  };
+
+  /** @param release proposes the transactions that wait, and calls `end` */
+  constructor(clock: Clock, limits: CommitDelayLimits | undefined, release: () => void) {
+    this.#clock = clock;
+    this.#limits = limits ?? { ms: 0, writers: 1 };
+    this.#release = release;
+  }
+
+  /** Transactions wait. */
+  get isRunning(): boolean {
+    return this.#timer !== undefined;
+  }
+
+  /** A transaction has ended. True: it waits until `release` is called, at most as long as the oldest one that waits. */
+  delays(replica: Replica): boolean {
+    if (this.#toSkip > 0) {
+      this.#toSkip--;
+      return false;
+    }
+    const { ms, writers } = this.#limits;
+    // Without room the next writer would wait for this commit.
+    if (ms === 0 || replica.waitingWriters() < writers || !replica.hasRoom) return false;
+    replica.onCommitNeeded = this.#onNeeded;
+    this.#timer ??= this.#clock.after(ms, this.#release);
+    return true;
+  }
+
+  /** No transaction waits any more. */
+  end(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+}
