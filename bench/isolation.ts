@@ -73,13 +73,14 @@ const parts = {
     }
   },
   sort: ({ long, requests }) => requests.during('a sort of 10 million rows', () => long.exec(sort)),
-  large: async ({ daemon, directory, long, requests }, { megabytes, rounds }) => {
+  large: async (server, { megabytes, rounds }) => {
+    const { daemon, long, requests } = server;
     await fill(long, megabytes);
     const index = () => long.exec('CREATE INDEX bi ON big(number)');
     for (let round = 1; round <= rounds; round++) {
       await requests.during(`CREATE INDEX on ${megabytes} MB`, index);
       await requests.during(`DUMP of ${megabytes} MB`, () => dump(daemon));
-      await requests.during(`a snapshot of ${megabytes} MB`, () => snapshot(long, directory));
+      await snapshot(server, `a snapshot of ${megabytes} MB`);
       await long.exec('DROP INDEX bi');
     }
   },
@@ -230,15 +231,21 @@ async function dump(daemon: ServerProcess): Promise<void> {
   });
 }
 
-/** Writes until the server has stored another snapshot. */
-async function snapshot(database: Database, directory: string): Promise<void> {
-  const snapshots = () => readdirSync(directory).filter((name) => /^snapshot.*meta$/.test(name));
-  const before = new Set(snapshots());
-  await database.exec('CREATE TABLE IF NOT EXISTS written(id INTEGER PRIMARY KEY, bytes)');
-  // The database does not grow.
-  while (snapshots().every((name) => before.has(name))) {
-    await database.exec('REPLACE INTO written VALUES (1, randomblob(4000000))');
-  }
+/** Writes until the server begins another snapshot, and waits until it is stored. The writes and the snapshot have a row each. */
+async function snapshot({ directory, long, requests }: Server, title: string): Promise<void> {
+  const before = new Set(readdirSync(directory));
+  const isNew = (pattern: RegExp): boolean =>
+    readdirSync(directory).some((name) => pattern.test(name) && !before.has(name));
+  await long.exec('CREATE TABLE IF NOT EXISTS written(id INTEGER PRIMARY KEY, bytes)');
+  await requests.during('writes of 4 MB without a pause', async () => {
+    // The database does not grow.
+    while (!isNew(/^(tmp-)?snapshot/)) {
+      await long.exec('REPLACE INTO written VALUES (1, randomblob(4000000))');
+    }
+  });
+  await requests.during(title, async () => {
+    while (!isNew(/^snapshot.*meta$/)) await pause(100);
+  });
 }
 
 async function besideEndless(
