@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Replica } from './replica.ts';
 
+/** When a transaction waits for the next ones, and for how long. */
 export interface CommitDelayLimits {
   /** The longest delay. 0: there is none. */
   readonly ms: number;
@@ -21,7 +22,7 @@ export class CommitDelay {
   readonly #limits: CommitDelayLimits;
   readonly #release: () => void;
   #timer: Timer | undefined;
-  /** So many of the next transactions have no delay. */
+  /** The number of transactions that still have to end without a delay. */
   #toSkip = 0;
 
   readonly #onNeeded = (): void => {
@@ -37,12 +38,12 @@ export class CommitDelay {
     this.#release = release;
   }
 
-  /** Transactions wait. */
+  /** At least one finished transaction waits for the next ones. */
   get isRunning(): boolean {
     return this.#timer !== undefined;
   }
 
-  /** A transaction has ended. True: it waits until `release` is called, at most as long as the oldest one that waits. */
+  /** A transaction has ended. True: it waits until `release` is called. The delay counts from the oldest transaction that waits. */
   delays(replica: Replica): boolean {
     if (this.#toSkip > 0) {
       this.#toSkip--;

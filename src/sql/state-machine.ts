@@ -132,7 +132,7 @@ export class SqlStateMachine implements StateMachine {
     return this.#held !== undefined;
   }
 
-  /** Raft works on transactions of this server's clients. Those that wait for others to follow do not count. */
+  /** Raft works on transactions of this server's clients. Transactions in a commit delay do not count. */
   get committing(): boolean {
     return this.#proposals.underWay;
   }
