@@ -15,7 +15,7 @@ export interface IsolationOptions {
   readonly parts: readonly IsolationPart[];
   /** How long each group of endless queries runs, and how long nothing else does. */
   readonly seconds: number;
-  /** How often each short statement runs: a single one leaves time for only a few small requests. */
+  /** How often each measurement is repeated: a single statement leaves time for only a few small requests. */
   readonly rounds: number;
   /** The rows of the table that is changed as a whole. */
   readonly rows: number;
@@ -55,11 +55,14 @@ interface Server {
 type Part = (server: Server, options: IsolationOptions) => Promise<void>;
 
 const parts = {
-  queries: async ({ daemon, requests }, { seconds }) => {
-    for (const count of [1, 4, 16]) {
-      await requests.during(`${count} endless queries`, () =>
-        besideEndless(daemon, count, () => pause(seconds * 1000)),
-      );
+  queries: async ({ daemon, requests }, options) => {
+    for (let round = 1; round <= options.rounds; round++) {
+      for (const count of [1, 4, 16]) {
+        await requests.during(`${count} endless queries`, () =>
+          besideEndless(daemon, count, () => pause(options.seconds * 1000)),
+        );
+      }
+      await idle(requests, options);
     }
   },
   rows: async ({ long, requests }, options) => {
@@ -73,11 +76,14 @@ const parts = {
     }
   },
   sort: ({ long, requests }) => requests.during('a sort of 10 million rows', () => long.exec(sort)),
-  large: async (server, { megabytes, rounds }) => {
-    const { daemon, long, requests } = server;
+  large: async (server, options) => {
+    const { daemon, directory, long, requests } = server;
+    const { megabytes, rounds } = options;
     await fill(long, megabytes);
     const index = () => long.exec('CREATE INDEX bi ON big(number)');
     for (let round = 1; round <= rounds; round++) {
+      await noSnapshot(directory);
+      await idle(requests, options);
       await requests.during(`CREATE INDEX on ${megabytes} MB`, index);
       await requests.during(`DUMP of ${megabytes} MB`, () => dump(daemon));
       await snapshot(server, `a snapshot of ${megabytes} MB`);
@@ -85,11 +91,12 @@ const parts = {
     }
   },
   moderate: async ({ daemon, other }) => {
-    const rows = [await moderateTimes(nothing, other)];
+    const query = await queryOf(MODERATE_MS, other);
+    const rows = [await moderateTimes(nothing, other, query)];
     await besideEndless(daemon, 16, async () => {
-      rows.push(await moderateTimes('16 endless queries', other));
+      rows.push(await moderateTimes('16 endless queries', other, query));
     });
-    const head = ['beside', 'a query of 150000 steps', 'a transaction with it'];
+    const head = ['beside', `a query of about ${MODERATE_MS} ms`, 'a transaction with it'];
     process.stdout.write(
       `Milliseconds: median / longest of ${REPEATS}\n\n${table([head, ...rows])}\n`,
     );
@@ -152,9 +159,23 @@ function idle(requests: SmallRequests, { seconds }: IsolationOptions): Promise<v
 /** How often requests of moderate length are repeated. */
 const REPEATS = 10;
 
-/** Requests that are too long for the main thread, but not long. */
-async function moderateTimes(title: string, database: Database): Promise<string[]> {
-  const query = `${numbers(150_000)} SELECT count(*) FROM n`;
+/** Too long for the main thread, but not long. */
+const MODERATE_MS = 50;
+
+/** A query that takes about this time on this machine. */
+async function queryOf(ms: number, database: Database): Promise<string> {
+  const counting = (steps: number): string => `${numbers(steps)} SELECT count(*) FROM n`;
+  const steps = 150_000;
+  let leastMs = Number.POSITIVE_INFINITY;
+  for (let i = 0; i < REPEATS; i++) {
+    const startedAt = performance.now();
+    await database.query(counting(steps)).all();
+    leastMs = Math.min(leastMs, performance.now() - startedAt);
+  }
+  return counting(Math.round((steps * ms) / leastMs));
+}
+
+async function moderateTimes(title: string, database: Database, query: string): Promise<string[]> {
   const timed = async (work: () => Promise<unknown>): Promise<string> => {
     const times: number[] = [];
     for (let i = 0; i < REPEATS; i++) {
@@ -231,8 +252,14 @@ async function dump(daemon: ServerProcess): Promise<void> {
   });
 }
 
+/** Waits until the server has stored the snapshot that it is writing, if there is one. */
+async function noSnapshot(directory: string): Promise<void> {
+  while (readdirSync(directory).some((name) => name.startsWith('tmp-snapshot'))) await pause(100);
+}
+
 /** Writes until the server begins another snapshot, and waits until it is stored. The writes and the snapshot have a row each. */
 async function snapshot({ directory, long, requests }: Server, title: string): Promise<void> {
+  await noSnapshot(directory);
   const before = new Set(readdirSync(directory));
   const isNew = (pattern: RegExp): boolean =>
     readdirSync(directory).some((name) => pattern.test(name) && !before.has(name));

@@ -111,7 +111,7 @@ program
       .default([...isolationParts]),
   )
   .option('--seconds <n>', 'how long each group of endless queries runs', positive, 3)
-  .option('--rounds <n>', 'how often each short statement runs', positive, 5)
+  .option('--rounds <n>', 'how often each measurement is repeated', positive, 5)
   .option('--rows <n>', 'the rows of the table that is changed as a whole', positive, 500_000)
   .option('--megabytes <n>', 'the size of the table that gets an index', positive, 1024)
   .action(measureIsolation);

@@ -5,20 +5,20 @@ import type { Entry, Snapshot, SnapshotData, SnapshotMeta, Vote } from '../raft/
 import { ArrivingFiles } from './arriving-files.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
 import { EntryReader } from './entry-reader.ts';
-import { DiskFullError, StorageError } from './errors.ts';
+import { DiskFullError } from './errors.ts';
 import { logFinding } from './findings.ts';
 import { type Metadata, noMetadata, storeMetadata, syncMetadata } from './metadata.ts';
-import { bytesBefore } from './needed-segments.ts';
 import { carryOut, nanosecondsOf } from './repair.ts';
 import type { Damage, Repaired } from './scrub/damage.ts';
 import { StoreRepairs } from './scrub/store-repairs.ts';
 import { type OpenedSegment, Segments } from './segments.ts';
 import { SnapshotFiles, StoredSnapshot } from './snapshot-files.ts';
+import { SnapshotPace } from './snapshot-pace.ts';
 import { leavingSpace } from './snapshot-space.ts';
 import { Space } from './space.ts';
 import { StallWatch } from './stall-watch.ts';
 import type { DiskRaftStoreOptions } from './store-options.ts';
-import { type Survey, survey } from './survey.ts';
+import { surveyForStart } from './survey-for-start.ts';
 import { WatchedSource } from './watched-source.ts';
 import { WriteQueue } from './write-queue.ts';
 
@@ -48,6 +48,7 @@ export class DiskRaftStore implements RaftStore {
   readonly #arriving: ArrivingFiles;
   readonly #queue = new WriteQueue((write, entries) => this.#write(write, entries));
   readonly #entries: EntryReader;
+  readonly #pace: SnapshotPace;
   #closed = false;
   #metadata: Metadata = noMetadata;
   #segments: Segments | undefined;
@@ -62,6 +63,7 @@ export class DiskRaftStore implements RaftStore {
     this.#options = options;
     this.space = new Space(options.clock, options.logger);
     this.#arriving = new ArrivingFiles(options.disk, options.directory);
+    this.#pace = new SnapshotPace(options.clock);
     this.#entries = new EntryReader(options.disk.crc);
     this.#checkpoint = new CheckpointKeeper({
       ...options,
@@ -95,11 +97,12 @@ export class DiskRaftStore implements RaftStore {
     const { meta } = this.#checkpoint;
     const data = onSnapshot && meta && this.#checkpoint.read(meta);
     if (meta !== undefined && data !== undefined) onSnapshot?.({ meta, data });
-    let found = await this.#surveyRecovering();
+    let found = await surveyForStart(this.#options, this.#checkpoint.meta);
     if (found.fromCheckpoint) {
       // The state machine works meanwhile.
       await this.#checkpoint.checkBlocks();
-      if (this.#checkpoint.meta === undefined) found = await this.#surveyRecovering();
+      if (this.#checkpoint.meta === undefined)
+        found = await surveyForStart(this.#options, undefined);
     }
     for (const finding of found.findings) logFinding(this.#options.logger, finding);
     const { disk, directory, clock } = this.#options;
@@ -252,7 +255,7 @@ export class DiskRaftStore implements RaftStore {
   }
 
   async #put(meta: SnapshotMeta, data: SnapshotData): Promise<void> {
-    const stored = await this.#store(data.chunks());
+    const stored = await this.#store(this.#pace.inSteps(data.chunks()));
     // The name of an open segment does not tell its first entry. So no open segment may hold an entry of the snapshot.
     await this.#queue.between(async () => this.#log.finishCurrent());
     try {
@@ -288,47 +291,15 @@ export class DiskRaftStore implements RaftStore {
     return names;
   }
 
-  /**
-   * Surveys the directory: quickly if the server can start from the checkpoint, else completely. With autoRecovery it applies the
-   * remedy of the first error and surveys again.
-   */
-  async #surveyRecovering(): Promise<Survey> {
-    const { disk, directory, trailingEntries, autoRecovery, clock } = this.#options;
-    const { logMemoryBytes: memoryBytes, pagesStay } = this.#options;
-    const options = {
-      disk,
-      directory,
-      trailingEntries,
-      allSnapshots: false,
-      memoryBytes,
-      pagesStay,
-    };
-    const { meta: checkpoint } = this.#checkpoint;
-    if (checkpoint !== undefined) {
-      const trailingBytes = bytesBefore(checkpoint, this.#options.trailingBytes);
-      const quick = await survey({ ...options, checkpoint, trailingBytes });
-      const isWhole = quick.findings.every(({ severity }) => severity !== 'error');
-      if (isWhole && quick.fromCheckpoint) return quick;
-    }
-    let found = await survey(options);
-    const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;
-    if (autoRecovery && remedy !== undefined) {
-      for (const finding of found.findings) logFinding(this.#options.logger, finding);
-      await carryOut(disk, directory, remedy, nanosecondsOf(clock));
-      found = await survey(options);
-    }
-    const error = found.findings.find(({ severity }) => severity === 'error');
-    if (error) throw new StorageError(error.path, error.offset, error.what, error.nextStep);
-    return found;
-  }
-
   /** Stores the parts of a write, then appends `entries`: those of the write and of the writes that are grouped with it. */
   async #write(write: Persist, entries: readonly Entry[]): Promise<void> {
     const { vote, snapshot, truncateFrom } = write;
     if (vote) await this.#storeVote(vote);
     if (snapshot) await this.#install(snapshot);
     if (truncateFrom !== undefined) await this.#log.truncate(truncateFrom);
-    if (entries.length > 0) await this.#log.append(entries);
+    if (entries.length === 0) return;
+    this.#pace.logGets(entries);
+    await this.#log.append(entries);
   }
 
   async #storeVote(vote: Vote): Promise<void> {

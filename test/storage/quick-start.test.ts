@@ -2,6 +2,7 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
 import { readWhole } from '../../src/storage/disk.ts';
+import { until } from '../support/until.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, page, Server, text, withCheckpoint } from './quick-server.ts';
 
@@ -158,17 +159,23 @@ t.test('the checkpoint becomes smaller with the databases', async (t) => {
   const disk = new MemoryDisk([directory]);
   const server = new Server(disk);
   await server.start();
-  const sizeAfter = async (pageCount: number): Promise<number> => {
+  const size = async (): Promise<number> => (await readWhole(disk, checkpoint)).length;
+  const change = async (pageCount: number): Promise<void> => {
     const pages = Array.from({ length: pageCount }, (_, i) => ({
       number: i + 1,
       content: page(i + 1, pageCount, pageCount),
     }));
     await server.write(encodeFrames('db', pages));
     await server.snapshot();
-    return (await readWhole(disk, checkpoint)).length;
   };
-  t.ok((await sizeAfter(400)) > 400 * pageBytes);
-  t.ok((await sizeAfter(10)) < 20 * pageBytes);
+  await change(400);
+  t.ok((await size()) > 400 * pageBytes);
+  await change(10);
+  // The snapshot of the larger databases may still read the file.
+  await until(
+    async () => (await size()) < 20 * pageBytes,
+    () => 'the file becomes short',
+  );
   await server.store.close();
 });
 

@@ -6,15 +6,19 @@ import type { Persist } from '../../src/raft/events.ts';
 import type { Configuration, Entry, SnapshotData, SnapshotMeta } from '../../src/raft/types.ts';
 import type { Disk } from '../../src/storage/disk.ts';
 import { DiskRaftStore } from '../../src/storage/raft-store.ts';
+import { longestRestMs } from '../../src/storage/snapshot-pace.ts';
 import type { DiskRaftStoreOptions } from '../../src/storage/store-options.ts';
 
-/** A clock that advances by 1 ms at each reading. Its timers never run. */
+/** A clock that advances by 1 ms at each reading. Short rests end in the next turn, other timers never run. */
 export function steppingClock(): Clock {
   let now = 1000;
   return {
     now: () => ++now as Instant,
-    after: () => ({ cancel: () => {} }),
-    nextTurn: () => {},
+    after: (delayMs, run) => {
+      const rest = delayMs <= longestRestMs ? setImmediate(run) : undefined;
+      return { cancel: () => clearImmediate(rest) };
+    },
+    nextTurn: (run) => void setImmediate(run),
   };
 }
 
