@@ -37,7 +37,7 @@ export interface OurOptions {
 }
 
 /** Developers' machines may name certificates for npm here. Node.js would read them at each start, for 45 ms. */
-const environment = { NODE_EXTRA_CA_CERTS: '' };
+export const environment = { NODE_EXTRA_CA_CERTS: '' };
 
 /** dqlited. */
 export function ourKind({ archive, profile, checkout, certificates }: OurOptions): Kind {

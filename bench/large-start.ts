@@ -10,9 +10,10 @@ import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { startDaemon } from '../test/support/daemon.ts';
-import type { ServerProcess } from '../test/support/server-process.ts';
+import { daemonCommand } from '../test/support/daemon.ts';
+import { type ServerProcess, startServer } from '../test/support/server-process.ts';
 import { SqlConnection } from '../test/support/sql-connection.ts';
+import { environment } from './kinds.ts';
 import { processorUs } from './processes.ts';
 import { spreadOf } from './report.ts';
 import { table } from './table.ts';
@@ -94,7 +95,8 @@ process.stdout.write(`${table([head, ...lines])}\n`);
 function start(checkout: string): Promise<ServerProcess> {
   const command = join(resolve(checkout), 'bin/dqlited');
   const flags = ['--memory', values.memory, '--statement-timeout', '0'];
-  return startDaemon({ directory: directory ?? '', port, flags, command });
+  const plain = daemonCommand({ directory: directory ?? '', port, flags, command });
+  return startServer({ ...plain, environment });
 }
 
 async function fill(): Promise<void> {

@@ -2,9 +2,9 @@ import { loadNativeAddon } from '../native/addon.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { firstSnapshot } from '../raft/snapshots.ts';
 import { removeCheckpoint } from '../storage/checkpoint/remove-checkpoint.ts';
-import { crc } from '../storage/crc.ts';
 import { StorageError } from '../storage/errors.ts';
-import { logAccess } from '../storage/log-access.ts';
+import { fastestCrc } from '../storage/fastest-crc.ts';
+import { logAccess, logChecks } from '../storage/log-access.ts';
 import { NodeDisk } from '../storage/node-disk.ts';
 import { NodeScratchFile } from '../storage/scratch-file.ts';
 import { PageStore } from '../vfs/page-store.ts';
@@ -41,10 +41,13 @@ export function createPageStore(
     allPages: Math.floor(memoryForData(config) / pageBytes),
   });
   store.repeatedLog.mostBytes = firstSnapshot.mostLeft * snapshotThresholdBytes(config);
+  const { addon } = loadNativeAddon();
+  const checksum = fastestCrc(addon);
   store.memory.spilled.createFile = () =>
-    Object.assign(new NodeScratchFile(directory), { checksum: crc, failed: fatal });
+    Object.assign(new NodeScratchFile(directory), { checksum, failed: fatal });
   store.memory.spilled.logAccess = {
     ...logAccess,
+    ...logChecks(checksum),
     failed: (cause) => {
       const nextStep = 'Start the server again: it checks the whole log';
       const error = new StorageError(
@@ -59,7 +62,6 @@ export function createPageStore(
       void removed.then(() => fatal(error));
     },
   };
-  const { addon } = loadNativeAddon();
   if (addon !== undefined) {
     const garbage = new SharedMemoryAccount((bytes) => addon.adjustExternalMemory(bytes));
     store.memory.onGivenBack = (slab) => garbage.add(slab);

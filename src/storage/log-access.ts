@@ -3,12 +3,13 @@ import { crc } from './crc.ts';
 import { readFullyNow } from './node-disk.ts';
 import { isWholeBatch } from './segment.ts';
 
+/** The checksums of the log, computed by this function. */
+export function logChecks(checksum: typeof crc) {
+  return { checksum, isWholeBatch: (batch: Buffer): boolean => isWholeBatch(batch, checksum) };
+}
+
 /** Reads files of the log for the databases: see vfs/log-file.ts. */
-export const logReading = {
-  read: readFullyNow,
-  checksum: crc,
-  isWholeBatch: (batch: Buffer): boolean => isWholeBatch(batch, crc),
-};
+export const logReading = { read: readFullyNow, ...logChecks(crc) };
 
 /** The same for the main thread. */
 export const logAccess = {

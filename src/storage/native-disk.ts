@@ -2,11 +2,11 @@ import { constants } from 'node:fs';
 import { join } from 'node:path';
 import { getSystemErrorMap, getSystemErrorName } from 'node:util';
 import type { NativeAddon } from '../native/addon.ts';
-import { crc } from './crc.ts';
 import { needsFlush } from './device-cache.ts';
 import type { Disk, LogFile, ReadableFile, WritableFile } from './disk.ts';
 import { blockBytes } from './disk.ts';
 import { DiskFullError } from './errors.ts';
+import { fastestCrc } from './fastest-crc.ts';
 import { removeInSteps } from './free-in-steps.ts';
 import { closeDescriptor, NodeDisk, openDescriptor } from './node-disk.ts';
 
@@ -21,6 +21,7 @@ type Writer = InstanceType<NativeAddon['DurableWriter']>;
  * if its pages were in the cache.
  */
 export class NativeDisk implements Disk {
+  readonly crc: NonNullable<Disk['crc']>;
   readonly #node = new NodeDisk();
   readonly #addon: NativeAddon;
   readonly #writer: Writer;
@@ -34,6 +35,7 @@ export class NativeDisk implements Disk {
   /** @throws Error when `ioUring` is true and this machine does not allow io_uring */
   constructor(addon: NativeAddon, ioUring: boolean) {
     this.#addon = addon;
+    this.crc = fastestCrc(addon);
     const { writer, waiting } = openWriter(addon, ioUring);
     this.#writer = writer;
     this.#waiting = waiting;
@@ -67,10 +69,6 @@ export class NativeDisk implements Disk {
     const { descriptor, source, position, separateSync } = request;
     this.#waiting[this.#writer.write(descriptor, source, position, separateSync)] = settle;
   };
-
-  /** A short checksum is faster in JavaScript than a call into the addon. */
-  readonly crc = (bytes: Uint8Array, previous = 0): number =>
-    bytes.length < 256 ? crc(bytes, previous) : this.#addon.crc(bytes, previous);
 
   allocate(sizeBytes: number): Buffer {
     const arena = this.#addon.allocateArena(Math.ceil(sizeBytes / blockBytes) * blockBytes);

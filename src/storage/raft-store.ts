@@ -18,7 +18,8 @@ import { leavingSpace } from './snapshot-space.ts';
 import { Space } from './space.ts';
 import { StallWatch } from './stall-watch.ts';
 import type { DiskRaftStoreOptions } from './store-options.ts';
-import { surveyForStart } from './survey-for-start.ts';
+import type { Survey } from './survey.ts';
+import { surveyCompletely, surveyQuickly } from './survey-for-start.ts';
 import { WatchedSource } from './watched-source.ts';
 import { WriteQueue } from './write-queue.ts';
 
@@ -93,17 +94,8 @@ export class DiskRaftStore implements RaftStore {
     await this.#segments?.close();
     const names = await this.#makeVisibleDurable();
     this.#arriving.found(names);
-    await this.#checkpoint.open(names);
-    const { meta } = this.#checkpoint;
-    const data = onSnapshot && meta && this.#checkpoint.read(meta);
-    if (meta !== undefined && data !== undefined) onSnapshot?.({ meta, data });
-    let found = await surveyForStart(this.#options, this.#checkpoint.meta);
-    if (found.fromCheckpoint) {
-      // The state machine works meanwhile.
-      await this.#checkpoint.checkBlocks();
-      if (this.#checkpoint.meta === undefined)
-        found = await surveyForStart(this.#options, undefined);
-    }
+    const quick = await this.#openCheckpoint(names, onSnapshot);
+    const found = quick ?? (await surveyCompletely(this.#options));
     for (const finding of found.findings) logFinding(this.#options.logger, finding);
     const { disk, directory, clock } = this.#options;
     await carryOut(disk, directory, found.repairs, nanosecondsOf(clock));
@@ -133,6 +125,24 @@ export class DiskRaftStore implements RaftStore {
     if (found.snapshot !== undefined && !found.fromCheckpoint) await this.#file(found.snapshot);
     const { entries, older } = found.log.kept;
     return { vote: this.#metadata.vote, snapshot: found.snapshot, entries, older };
+  }
+
+  /** Reads the tables of the checkpoint, and meanwhile the log behind it. Undefined: the server cannot start from a checkpoint. */
+  async #openCheckpoint(
+    names: readonly string[],
+    onSnapshot?: (snapshot: Snapshot) => void,
+  ): Promise<Survey | undefined> {
+    let quick: Promise<Survey | undefined> | undefined;
+    await this.#checkpoint.open(names, (meta) => {
+      quick = surveyQuickly(this.#options, meta);
+      // The error is thrown below.
+      quick.catch(() => {});
+    });
+    const { meta } = this.#checkpoint;
+    const data = onSnapshot && meta && this.#checkpoint.read(meta);
+    if (meta !== undefined && data !== undefined) onSnapshot?.({ meta, data });
+    const found = await (quick ?? surveyQuickly(this.#options, meta));
+    return meta && found;
   }
 
   /** Makes a checkpoint of a snapshot whose databases may not fit into the memory. */

@@ -20,6 +20,12 @@ import {
 /** Read first of each batch. It has the head of a part with up to a thousand pages. */
 const firstBytes = 8192;
 
+/** Shorter batches are read together with those behind them: a read for each of them would take longer. */
+const shortBatchBytes = 128 * 1024;
+
+/** The most bytes that are read for short batches at once. */
+const longestReadBytes = 1024 * 1024;
+
 /** A closed segment on the disk. */
 interface SegmentFile {
   readonly segment: { readonly path: string };
@@ -55,22 +61,49 @@ export async function readHeads(
   covered: Index,
 ): Promise<readonly ReadEntry[] | undefined> {
   const { file } = from;
-  const window = Buffer.allocUnsafe(firstBytes);
-  const format = window.subarray(0, await file.read(window.subarray(0, segmentHeaderBytes), 0));
-  if (format.length < segmentHeaderBytes || format.readBigUInt64LE() !== BigInt(segmentFormat)) {
+  /** What was read from `offset` on. */
+  let ahead = await readFrom(file, 0, firstBytes);
+  if (ahead.length < segmentHeaderBytes || ahead.readBigUInt64LE() !== BigInt(segmentFormat)) {
     return undefined;
   }
   const entries: ReadEntry[] = [];
+  /** The size of the short batches since the last long one. The more of them there were, the more are probably to come. */
+  let shortBytes = 0;
+  ahead = ahead.subarray(segmentHeaderBytes);
   for (let offset = segmentHeaderBytes; offset < file.sizeBytes; ) {
-    const start = await startOf(from, offset, (first + entries.length) as Index, window);
+    const readBytes = Math.min(firstBytes + 4 * shortBytes, longestReadBytes);
+    const wanted = Math.min(firstBytes, file.sizeBytes - offset);
+    if (ahead.length < wanted) ahead = await readFrom(file, offset, readBytes);
+    const headerBytes = headerBytesOf(ahead, file.sizeBytes - offset);
+    if (headerBytes === undefined) return undefined;
+    if (ahead.length < headerBytes) ahead = await readFrom(file, offset, headerBytes);
+    const start = startOf(from, offset, (first + entries.length) as Index, ahead, headerBytes);
     if (start === undefined) return undefined;
-    const withoutPages = coveredIn(start, covered) ?? partIn(start);
-    const read = withoutPages ?? (await wholeIn(start, covered));
+    const { sizeBytes } = start;
+    let read = coveredIn(start, covered) ?? partIn(start);
+    if (read === undefined) {
+      if (ahead.length < sizeBytes) ahead = await readFrom(file, offset, sizeBytes + readBytes);
+      read = wholeIn(start, ahead.subarray(0, sizeBytes), covered);
+    }
     if (read === undefined) return undefined;
     for (const one of read) entries.push(one);
-    offset += start.sizeBytes;
+    offset += sizeBytes;
+    ahead = ahead.subarray(sizeBytes);
+    shortBytes = sizeBytes < shortBatchBytes ? shortBytes + sizeBytes : 0;
   }
   return entries;
+}
+
+/** Reads into new memory, because entries point into it. Returns fewer bytes at the end of the file. */
+async function readFrom(file: ReadableFile, offset: number, length: number): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafeSlow(Math.min(length, file.sizeBytes - offset));
+  return bytes.subarray(0, await file.read(bytes, offset));
+}
+
+/** The length of the headers with which a batch begins. @param leftBytes the rest of the file */
+function headerBytesOf(bytes: Buffer, leftBytes: number): number | undefined {
+  const count = bytes.length < batchHeaderBytes ? undefined : batchCount(bytes, leftBytes);
+  return count && batchHeaderBytes + count * entryHeaderBytes;
 }
 
 /** An entry without its data, unless a start needs it. */
@@ -80,26 +113,17 @@ function withoutData(entry: Entry, place: EntryPlace): Entry | ReleasedEntry {
   return released(entry, partAt(entry, place));
 }
 
-async function startOf(
+function startOf(
   from: SegmentFile,
   offset: number,
   first: Index,
-  window: Buffer,
-): Promise<BatchStart | undefined> {
-  const { file } = from;
-  const left = file.sizeBytes - offset;
-  const bytes = window.subarray(0, await file.read(window, offset));
-  const count = bytes.length < batchHeaderBytes ? undefined : batchCount(bytes, left);
-  if (count === undefined) return undefined;
-  const headerBytes = batchHeaderBytes + count * entryHeaderBytes;
-  let header = bytes.subarray(0, headerBytes);
-  if (header.length < headerBytes) {
-    header = Buffer.allocUnsafe(headerBytes);
-    await file.read(header, offset);
-  }
+  bytes: Buffer,
+  headerBytes: number,
+): BatchStart | undefined {
+  const header = bytes.subarray(0, headerBytes);
   if (!headerMatches(header)) return undefined;
   const sizeBytes = headerBytes + batchDataBytes(header);
-  if (sizeBytes > left) return undefined;
+  if (offset + sizeBytes > from.file.sizeBytes) return undefined;
   return { from, offset, first, header, data: bytes.subarray(headerBytes), sizeBytes };
 }
 
@@ -108,8 +132,9 @@ function coveredIn(
   { data, first, header }: BatchStart,
   covered: Index,
 ): readonly ReadEntry[] | undefined {
-  const entries = decodeEntries(header, data, first);
-  if (entries === undefined || first + entries.length - 1 > covered) return undefined;
+  const count = (header.length - batchHeaderBytes) / entryHeaderBytes;
+  const entries = first + count - 1 > covered ? undefined : decodeEntries(header, data, first);
+  if (entries === undefined) return undefined;
   if (entries.some(({ type }) => type === 'change')) return undefined;
   return entries.map(({ index, term }, at): ReadEntry => {
     const sizeBytes = dataBytesAt(header, at);
@@ -127,8 +152,9 @@ function partIn({
   offset,
   sizeBytes,
 }: BatchStart): readonly ReadEntry[] | undefined {
-  const [entry, ...others] = decodeEntries(header, data, first) ?? [];
-  if (entry === undefined || others.length > 0) return undefined;
+  const isAlone = header.length === batchHeaderBytes + entryHeaderBytes;
+  const entry = isAlone ? decodeEntries(header, data, first)?.[0] : undefined;
+  if (entry === undefined) return undefined;
   const dataAt = offset + header.length;
   const place = { segment: from.segment, batchAt: offset, batchBytes: sizeBytes, dataAt };
   const part = partAt(entry, place);
@@ -141,12 +167,11 @@ function partIn({
 }
 
 /** All entries of a batch. Checks their data. */
-async function wholeIn(
+function wholeIn(
   { first, from, header, offset, sizeBytes }: BatchStart,
+  bytes: Buffer,
   covered: Index,
-): Promise<readonly ReadEntry[] | undefined> {
-  const bytes = Buffer.allocUnsafeSlow(sizeBytes);
-  await from.file.read(bytes, offset);
+): readonly ReadEntry[] | undefined {
   if (!isWholeBatch(bytes, from.checksum)) return undefined;
   const entries = decodeEntries(header, bytes.subarray(header.length), first);
   if (entries === undefined) return undefined;

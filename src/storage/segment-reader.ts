@@ -162,9 +162,13 @@ class Window {
 
   /** Whether the file holds only zeros from `offset` to its end. */
   async isZeroFrom(offset: number): Promise<boolean> {
-    for (let at = offset; at < this.sizeBytes; at += windowBytes) {
-      const bytes = await this.at(at, Math.min(windowBytes, this.sizeBytes - at));
-      if (!isZero(bytes)) return false;
+    if (offset >= this.sizeBytes) return true;
+    const firstBytes = Math.min(this.#leastBytes, this.sizeBytes - offset);
+    if (!isZero(await this.at(offset, firstBytes))) return false;
+    // No entry points into the rest, so one buffer is enough for it.
+    const buffer = Buffer.allocUnsafeSlow(windowBytes);
+    for (let at = offset + firstBytes; at < this.sizeBytes; at += windowBytes) {
+      if (!isZero(buffer.subarray(0, await this.#file.read(buffer, at)))) return false;
     }
     return true;
   }

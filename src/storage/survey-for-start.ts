@@ -4,28 +4,29 @@ import { logFinding } from './findings.ts';
 import { bytesBefore } from './needed-segments.ts';
 import { carryOut, nanosecondsOf } from './repair.ts';
 import type { DiskRaftStoreOptions } from './store-options.ts';
-import { type Survey, survey } from './survey.ts';
+import { type Survey, type SurveyOptions, survey } from './survey.ts';
 
 /**
- * Surveys the directory: quickly if the server can start from the checkpoint, else completely. With autoRecovery it applies the
- * remedy of the first error and surveys again.
- *
- * @param checkpoint the last entry of the checkpoint, if there is one
- * @throws StorageError when the directory is damaged
+ * Reads only what a start from the checkpoint with this last entry needs. Changes nothing. Undefined: such a start is not possible.
  */
-export async function surveyForStart(
+export async function surveyQuickly(
   store: DiskRaftStoreOptions,
   checkpoint: SnapshotMeta | undefined,
-): Promise<Survey> {
-  const { disk, directory, trailingEntries, autoRecovery, clock, logger } = store;
-  const { logMemoryBytes: memoryBytes, pagesStay } = store;
-  const options = { disk, directory, trailingEntries, allSnapshots: false, memoryBytes, pagesStay };
-  if (checkpoint !== undefined) {
-    const trailingBytes = bytesBefore(checkpoint, store.trailingBytes);
-    const quick = await survey({ ...options, checkpoint, trailingBytes });
-    const isWhole = quick.findings.every(({ severity }) => severity !== 'error');
-    if (isWhole && quick.fromCheckpoint) return quick;
-  }
+): Promise<Survey | undefined> {
+  if (checkpoint === undefined) return undefined;
+  const trailingBytes = bytesBefore(checkpoint, store.trailingBytes);
+  const found = await survey({ ...optionsOf(store), checkpoint, trailingBytes });
+  const isWhole = found.findings.every(({ severity }) => severity !== 'error');
+  return isWhole && found.fromCheckpoint ? found : undefined;
+}
+
+/**
+ * Surveys the directory for a start without a checkpoint. With autoRecovery it applies the remedy of the first error and surveys again.
+ * @throws StorageError when the directory is damaged
+ */
+export async function surveyCompletely(store: DiskRaftStoreOptions): Promise<Survey> {
+  const { disk, directory, autoRecovery, clock, logger } = store;
+  const options = optionsOf(store);
   let found = await survey(options);
   const remedy = found.findings.find(({ severity }) => severity === 'error')?.remedy;
   if (autoRecovery && remedy !== undefined) {
@@ -36,4 +37,9 @@ export async function surveyForStart(
   const error = found.findings.find(({ severity }) => severity === 'error');
   if (error) throw new StorageError(error.path, error.offset, error.what, error.nextStep);
   return found;
+}
+
+function optionsOf(store: DiskRaftStoreOptions): SurveyOptions {
+  const { disk, directory, trailingEntries, logMemoryBytes: memoryBytes, pagesStay } = store;
+  return { disk, directory, trailingEntries, allSnapshots: false, memoryBytes, pagesStay };
 }

@@ -35,13 +35,19 @@ export function* changedSlots(
       const page = first + index * span;
       if (page > tree.pageCount) return;
       const child = nodes.get(node, index);
-      if (level > 1 && child !== 0) yield* visit(child, level - 1, page);
+      // Slots that follow each other have come together.
+      if (child < 0) yield* memory.birthOf(-child) > since ? row(page, -child) : [];
+      else if (level > 1 && child !== 0) yield* visit(child, level - 1, page);
       else if (level > 1) yield* holes(page, Math.min(page + span - 1, tree.pageCount));
       else if (page > 0 && (child === 0 || memory.birthOf(child) > since))
         yield { page, slot: child };
     }
   }
   yield* visit(tree.root, tree.levels, 0);
+}
+
+function* row(page: number, slot: number): Generator<ChangedSlot> {
+  for (let at = 0; at < entriesPerNode; at++) yield { page: page + at, slot: slot + at };
 }
 
 function* holes(first: number, last: number): Generator<ChangedSlot> {

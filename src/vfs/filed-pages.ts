@@ -133,9 +133,8 @@ export class FiledPages {
     this.#count++;
   }
 
-  /** The same for `count` new slots that follow each other. `places` has a block and a checksum for each, from `at` on. */
-  addNew(first: number, count: number, places: Uint32Array, at: number): void {
-    this.#slots.table.setNewBlocks(first, count, places, at);
+  /** The same for `count` new slots that follow each other. They have come with their places: see `PageMemory.takeRow`. */
+  addNew(first: number, count: number): void {
     this.#unlisted.push({ first, count });
     this.#count += count;
   }

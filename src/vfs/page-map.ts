@@ -5,6 +5,9 @@ import { assert } from '../base/assert.ts';
  * entries of 32 bits; an entry of the lowest level is a slot, of the others a node; 0 is nothing. A version of the database is
  * the root of such a tree. A new version copies the nodes on the way to the pages that it changes, and shares all others. So a
  * version never changes, and any thread can read it without a lock.
+ *
+ * A negative entry stands for a node of the lowest level whose slots follow each other: it is the first of them. After a start nearly all
+ * pages have such slots, so the tree is small, and it is made quickly.
  */
 
 const entryBits = 8;
@@ -32,7 +35,7 @@ export function slotOf(blocks: NodeBlocks, { root, levels }: Tree, page: number)
   let node = root;
   for (let shift = (levels - 1) * entryBits; shift > 0; shift -= entryBits) {
     node = entry(blocks, node, (page >>> shift) & entryMask);
-    if (node === 0) return 0;
+    if (node <= 0) return node === 0 ? 0 : (page & entryMask) - node;
   }
   return entry(blocks, node, page & entryMask);
 }
@@ -53,9 +56,10 @@ export class PageNodes {
 
   /** An empty node. */
   take(version: number): number {
+    const wasUsed = this.#free.length > 0;
     const node = this.#take(version);
     const start = (node & nodeMask) << entryBits;
-    this.#block(node).fill(0, start, start + entriesPerNode);
+    if (wasUsed) this.#block(node).fill(0, start, start + entriesPerNode);
     return node;
   }
 
@@ -163,22 +167,44 @@ export class TreeChange implements Tree {
   /** Gives `count` pages from `page` on the slots from `slot` on. These pages had no slots before. */
   putRow(page: number, slot: number, count: number): void {
     for (let at = 0; at < count; ) {
-      const leaf = this.#leafOf(page + at);
+      at += this.#putWithoutLeaves(page + at, slot + at, count - at);
       const end = Math.min(count, at + entriesPerNode - ((page + at) & entryMask));
-      this.#nodes.setRow(leaf, (page + at) & entryMask, slot + at, end - at);
+      if (at < count) {
+        this.#nodes.setRow(this.#leafOf(page + at), (page + at) & entryMask, slot + at, end - at);
+      }
       at = end;
     }
   }
 
+  /** The same as long as the pages would fill new nodes of the lowest level. Returns how many pages have got their slots. */
+  #putWithoutLeaves(page: number, slot: number, count: number): number {
+    if ((page & entryMask) !== 0) return 0;
+    let parent = 0;
+    let at = 0;
+    for (; at + entriesPerNode <= count; at += entriesPerNode) {
+      const index = ((page + at) >>> entryBits) & entryMask;
+      if (parent === 0 || index === 0) parent = this.#nodeOf(page + at, entryBits);
+      if (this.#nodes.get(parent, index) !== 0) break;
+      this.#nodes.set(parent, index, -(slot + at));
+    }
+    return at;
+  }
+
   /** The node of the lowest level with this page, as one that this version has made. */
   #leafOf(page: number): number {
+    return this.#nodeOf(page, 0);
+  }
+
+  /** The same for the level whose entries stand for 2 ** `lastShift` pages. */
+  #nodeOf(page: number, lastShift: number): number {
     const nodes = this.#nodes;
     let node = this.#own(this.root);
     this.root = node;
-    for (let shift = (this.levels - 1) * entryBits; shift > 0; shift -= entryBits) {
+    for (let shift = (this.levels - 1) * entryBits; shift > lastShift; shift -= entryBits) {
       const index = (page >>> shift) & entryMask;
       const below = nodes.get(node, index);
-      const own = below === 0 ? this.#take() : this.#own(below);
+      const own = below > 0 ? this.#own(below) : this.#take();
+      if (below < 0) nodes.setRow(own, 0, -below, entriesPerNode);
       if (own !== below) nodes.set(node, index, own);
       node = own;
     }
@@ -213,7 +239,8 @@ export function walk(
     for (let index = 0; index < entriesPerNode; index++) {
       const child = nodes.get(node, index);
       if (child === 0) continue;
-      if (level > 1) visit(child, level - 1);
+      if (child < 0) for (let at = 0; at < entriesPerNode; at++) onSlot(at - child);
+      else if (level > 1) visit(child, level - 1);
       else onSlot(child);
     }
   };

@@ -158,10 +158,10 @@ export class PageMemory {
     return slot;
   }
 
-  /** The first of `count` slots that follow each other, for pages in the page file: see `FiledPages.addNew`. */
-  takeRow(count: number): number {
+  /** The first of `count` slots that follow each other, for pages on the disk. @param places see `SlotTable.takeRow` */
+  takeRow(count: number, places?: Uint32Array): number {
     this.#live += count;
-    return this.#slots.takeRow(count);
+    return this.#slots.takeRow(count, places);
   }
 
   /** The first of `count` slots that follow each other, for pages in a spill file from `block` on. */

@@ -4,13 +4,12 @@ import type { Database } from './database.ts';
 import type { WrittenPages } from './database-view.ts';
 import type { FiledPages } from './filed-pages.ts';
 import type { SpeculativeTransaction } from './paged-database.ts';
+import { slotsPerGroup } from './slot-table.ts';
 import { resultCode } from './sqlite-codes.ts';
 import type { VersionDraft } from './version-draft.ts';
 
 /** Pages that come into a new version between two turns of the event loop: well under a millisecond. */
 const pagesPerStep = 1024;
-/** The same for pages that are not read. */
-const absentPagesPerStep = 16_384;
 
 /**
  * Makes a new head of a database. A large one takes several steps: others may run between them. Whoever stops before the end gives
@@ -80,16 +79,15 @@ export function* publishFiled(
   const { memory } = database.store;
   const draft = database.draft();
   for (let from = 1; from <= pageCount; ) {
-    const end = Math.min(pageCount + 1, from + absentPagesPerStep);
-    const first = memory.takeRow(end - from);
-    const slotOf = (page: number): number => first + page - from;
+    // A whole group of slots takes the least time, if its pages also fill nodes of the page map.
+    const end = Math.min(pageCount + 1, from - (from % slotsPerGroup) + slotsPerGroup);
     let page = endOfRow(places, from, end);
-    filed.addNew(first, page - from, places, 2 * (from - 1));
+    const first = memory.takeRow(page - from, places.subarray(2 * (from - 1), 2 * (page - 1)));
+    filed.addNew(first, page - from);
     if (from === 1) draft.put(1, first);
     const second = Math.max(from, 2);
-    if (page > second) draft.putRow(second, slotOf(second), page - second);
+    if (page > second) draft.putRow(second, first + second - from, page - second);
     // Pages that were never written are not in the file.
-    for (let hole = page; hole < end; hole++) memory.give(slotOf(hole));
     while (page < end && places[2 * (page - 1)] === 0) page++;
     from = page;
     yield undefined;
@@ -97,9 +95,11 @@ export function* publishFiled(
   return [database.publishDraft(draft, pageCount)];
 }
 
-/** The first page from `from` on that was never written, or `end`. V8 makes such a loop fast only outside of generators. */
+/** The first page from `from` on that was never written, or `end`. `indexOf` is fast before V8 has optimized anything. */
 function endOfRow(places: Uint32Array, from: number, end: number): number {
-  let page = from;
-  while (page < end && places[2 * (page - 1)] !== 0) page++;
-  return page;
+  const row = places.subarray(2 * (from - 1), 2 * (end - 1));
+  let at = row.indexOf(0);
+  // A checksum may be 0, too.
+  while (at % 2 === 1) at = row.indexOf(0, at + 1);
+  return at < 0 ? end : from + at / 2;
 }

@@ -3,14 +3,14 @@ import { fileWord, LostPageError, newFileWords } from './filed-pages.ts';
 import { placeOf, Slab, type SlabChange, slabOf } from './frames.ts';
 import { inLog, LogReader, type LogReading, logChecksum } from './log-runs.ts';
 import type { NodeBlocks } from './page-map.ts';
-import { groupOf, indexIn, SlotGroup } from './slot-table.ts';
+import { groupOf, indexIn, type SharedGroup, SlotGroup } from './slot-table.ts';
 import { isSpilled, spilledBlockOf, spillFileOf } from './spill-place.ts';
 
 /** What another thread has to learn of the main thread's pages before it reads a version. */
 export interface PageChanges {
   readonly slabs: readonly SlabChange[];
-  /** Memory of new groups of slots. */
-  readonly groups: readonly SharedArrayBuffer[];
+  /** New groups of slots. */
+  readonly groups: readonly SharedGroup[];
   /** Memory of new blocks of nodes. */
   readonly nodes: readonly SharedArrayBuffer[];
   /** Memory for pages that the thread writes. */
@@ -62,7 +62,7 @@ export class SharedPages {
       while (this.#slabs.length <= index) this.#slabs.push(undefined);
       this.#slabs[index] = slab && new Slab(slab);
     }
-    for (const memory of groups) this.#groups.push(new SlotGroup(memory));
+    for (const group of groups) this.#groups.push(new SlotGroup(group));
     for (const memory of nodes) this.#nodes.push(new Int32Array(memory));
   }
 
@@ -88,9 +88,7 @@ export class SharedPages {
   /** Undefined: look again. */
   #fromFile(group: SlotGroup, slot: number): Uint8Array | undefined {
     const file = this.#file;
-    const at = 2 * indexIn(slot);
-    const block = Atomics.load(group.signedPlaces, at);
-    const checksum = Atomics.load(group.places, at + 1);
+    const [block, checksum] = placeIn(group, slot);
     if (block === -1) throw new LostPageError();
     const answers = Atomics.load(file, fileWord.answers);
     if (block !== 0) {
@@ -98,8 +96,8 @@ export class SharedPages {
       if (page !== undefined) return page;
     }
     // The page may have moved to another block meanwhile, or into memory.
-    const isSame = block === Atomics.load(group.signedPlaces, at);
-    if (!isSame || checksum !== Atomics.load(group.places, at + 1)) return undefined;
+    const [blockNow, checksumNow] = placeIn(group, slot);
+    if (block !== blockNow || checksum !== checksumNow) return undefined;
     if (Atomics.load(file, fileWord.lost) === 1) throw new LostPageError();
     this.#reading.ask(slot);
     Atomics.wait(file, fileWord.answers, answers);
@@ -125,6 +123,13 @@ export class SharedPages {
     this.#run.forget();
     return undefined;
   }
+}
+
+/** Where the page of a slot is on the disk. The main thread may change it meanwhile. */
+function placeIn(group: SlotGroup, slot: number): readonly [block: number, checksum: number] {
+  const index = indexIn(slot);
+  const places = group.placesOf(index);
+  return [Atomics.load(places, 2 * index) | 0, Atomics.load(places, 2 * index + 1)];
 }
 
 /** Pages that are read at once: 128 KiB. */

@@ -4,25 +4,50 @@
  */
 
 const groupBits = 16;
-const slotsPerGroup = 2 ** groupBits;
+export const slotsPerGroup = 2 ** groupBits;
 const groupMask = slotsPerGroup - 1;
 const columnBytes = 4 * slotsPerGroup;
+const groupBytes = 3 * columnBytes + slotsPerGroup;
+
+/** What another thread needs for a `SlotGroup`. */
+export interface SharedGroup {
+  readonly memory: SharedArrayBuffer;
+  /**
+   * The places with which the slots have come, in the memory of the checkpoint that lists them. Nobody changes them. A copy would take most of
+   * the time of a start.
+   */
+  readonly firstPlaces: Uint32Array | undefined;
+}
 
 /** 65 536 slots that follow each other, in shared memory. The operating system gives only the memory that is used. */
 export class SlotGroup {
-  readonly memory: SharedArrayBuffer;
+  readonly shared: SharedGroup;
   /** 0: the content is not in memory. */
   readonly frames: Int32Array;
   /** For each slot a block, and the checksum of its content: as a checkpoint lists them. Block 0: the content is not on the disk. */
   readonly places: Uint32Array;
-  /** The same numbers with their signs. */
-  readonly signedPlaces: Int32Array;
+  /** 1: the first place of the slot does not count any more. */
+  readonly #hasMoved: Uint8Array;
 
-  constructor(memory = new SharedArrayBuffer(3 * columnBytes)) {
-    this.memory = memory;
+  constructor(shared: SharedGroup) {
+    const { memory } = shared;
+    this.shared = shared;
     this.frames = new Int32Array(memory, 0, slotsPerGroup);
     this.places = new Uint32Array(memory, columnBytes, 2 * slotsPerGroup);
-    this.signedPlaces = new Int32Array(memory, columnBytes, 2 * slotsPerGroup);
+    this.#hasMoved = new Uint8Array(memory, 3 * columnBytes, slotsPerGroup);
+  }
+
+  /** The list that has the place of a slot now. */
+  placesOf(index: number): Uint32Array {
+    const { firstPlaces } = this.shared;
+    const isOwn = firstPlaces === undefined || Atomics.load(this.#hasMoved, index) === 1;
+    return isOwn ? this.places : firstPlaces;
+  }
+
+  setPlace(index: number, block: number, checksum: number): void {
+    Atomics.store(this.places, 2 * index + 1, checksum);
+    Atomics.store(this.places, 2 * index, block);
+    if (this.shared.firstPlaces !== undefined) Atomics.store(this.#hasMoved, index, 1);
   }
 }
 
@@ -37,8 +62,8 @@ export function indexIn(slot: number): number {
 /** The slots, on the main thread. */
 export class SlotTable {
   readonly groups: SlotGroup[] = [];
-  /** By group: the version of its database with which each slot has come. A number: all slots that are in use have come with it. */
-  readonly #births: (Float64Array | number)[] = [];
+  /** By group. */
+  readonly #births: Births[] = [];
   #free: number[] = [];
   /** Slot 0 stands for nothing. */
   #next = 1;
@@ -48,15 +73,39 @@ export class SlotTable {
     return slot ?? this.takeRow(1);
   }
 
-  /** The first of `count` slots that follow each other. */
-  takeRow(count: number): number {
+  /** The first of `count` slots that follow each other. @param places a block and a checksum for each of them. They must never change */
+  takeRow(count: number, places?: Uint32Array): number {
+    if (places !== undefined && count === slotsPerGroup) return this.#takeGroup(places);
     const first = this.#next;
     this.#next += count;
-    while (this.groups.length <= groupOf(this.#next - 1)) {
-      this.groups.push(new SlotGroup());
-      this.#births.push(0);
-    }
+    while (this.groups.length <= groupOf(this.#next - 1)) this.#addGroup(undefined);
+    if (places !== undefined) this.#copyPlaces(first, places);
     return first;
+  }
+
+  /** No other thread knows these slots yet. */
+  #copyPlaces(first: number, places: Uint32Array): void {
+    for (let at = 0; at < places.length; ) {
+      const slot = first + at / 2;
+      const part = places.subarray(at, at + 2 * (slotsPerGroup - (slot & groupMask)));
+      this.groups[slot >>> groupBits]?.places.set(part, 2 * (slot & groupMask));
+      at += part.length;
+    }
+  }
+
+  /** The first slot of a new group whose slots have these places: see `SharedGroup`. Slots of the group before stay unused. */
+  #takeGroup(places: Uint32Array): number {
+    // Slot 0 stands for nothing.
+    if (this.groups.length === 0) this.#addGroup(undefined);
+    const first = this.groups.length * slotsPerGroup;
+    this.#next = first + slotsPerGroup;
+    this.#addGroup(places);
+    return first;
+  }
+
+  #addGroup(firstPlaces: Uint32Array | undefined): void {
+    this.groups.push(new SlotGroup({ memory: new SharedArrayBuffer(groupBytes), firstPlaces }));
+    this.#births.push(new Births(0));
   }
 
   /** The slot has neither a frame nor a block any more. */
@@ -85,53 +134,27 @@ export class SlotTable {
     if (group !== undefined) Atomics.store(group.frames, slot & groupMask, frame);
   }
 
+  /** Places in spill files are negative. */
   blockOf(slot: number): number {
-    return this.groups[slot >>> groupBits]?.signedPlaces[2 * (slot & groupMask)] ?? 0;
+    const index = slot & groupMask;
+    return (this.groups[slot >>> groupBits]?.placesOf(index)[2 * index] ?? 0) | 0;
   }
 
   checksumOf(slot: number): number {
-    return this.groups[slot >>> groupBits]?.places[2 * (slot & groupMask) + 1] ?? 0;
+    const index = slot & groupMask;
+    return this.groups[slot >>> groupBits]?.placesOf(index)[2 * index + 1] ?? 0;
   }
 
   setBlock(slot: number, block: number, checksum: number): void {
-    const group = this.groups[slot >>> groupBits];
-    if (group === undefined) return;
-    const at = 2 * (slot & groupMask);
-    Atomics.store(group.places, at + 1, checksum);
-    Atomics.store(group.signedPlaces, at, block);
-  }
-
-  /** The same for `count` new slots that follow each other. `places` has a block and a checksum for each, from `at` on. */
-  setNewBlocks(first: number, count: number, places: Uint32Array, at: number): void {
-    let next = at;
-    for (let slot = first; slot < first + count; ) {
-      const group = this.groups[slot >>> groupBits];
-      if (group === undefined) return;
-      const end = Math.min(first + count, (slot | groupMask) + 1);
-      const length = 2 * (end - slot);
-      // No other thread knows these slots yet.
-      group.places.set(places.subarray(next, next + length), 2 * (slot & groupMask));
-      next += length;
-      slot = end;
-    }
+    this.groups[slot >>> groupBits]?.setPlace(slot & groupMask, block, checksum);
   }
 
   birthOf(slot: number): number {
-    const births = this.#births[slot >>> groupBits] ?? 0;
-    return typeof births === 'number' ? births : (births[slot & groupMask] ?? 0);
+    return this.#births[slot >>> groupBits]?.of(slot & groupMask) ?? 0;
   }
 
   setBirth(slot: number, version: number): void {
-    const group = slot >>> groupBits;
-    if (this.#births[group] !== version) this.#birthsOf(group)[slot & groupMask] = version;
-  }
-
-  #birthsOf(group: number): Float64Array {
-    const births = this.#births[group] ?? 0;
-    if (typeof births !== 'number') return births;
-    const each = new Float64Array(slotsPerGroup).fill(births);
-    this.#births[group] = each;
-    return each;
+    this.#births[slot >>> groupBits]?.set(slot & groupMask, version);
   }
 
   /** The same for `count` slots that follow each other. */
@@ -141,11 +164,55 @@ export class SlotTable {
       const from = slot & groupMask;
       const group = slot >>> groupBits;
       const isFirstInGroup = from === 0 && first + count === this.#next;
-      if (isFirstInGroup) this.#births[group] = version;
-      else if (this.#births[group] !== version) {
-        this.#birthsOf(group).fill(version, from, from + end - slot);
-      }
+      if (isFirstInGroup) this.#births[group] = new Births(version);
+      else this.#births[group]?.fill(version, from, from + end - slot);
       slot = end;
     }
+  }
+}
+
+/** With more exceptions a group has a number for each of its slots. */
+const mostExceptions = 1024;
+
+/**
+ * The version of its database with which each slot of a group has come. After a start most slots have come with the same one. A number for
+ * each slot would take 2 MiB for each GiB of data.
+ */
+class Births {
+  readonly #usual: number;
+  readonly #exceptions = new Map<number, number>();
+  /** If there is this list, only it counts. */
+  #each: Float64Array | undefined;
+
+  constructor(usual: number) {
+    this.#usual = usual;
+  }
+
+  of(index: number): number {
+    const each = this.#each;
+    return each === undefined ? (this.#exceptions.get(index) ?? this.#usual) : (each[index] ?? 0);
+  }
+
+  set(index: number, version: number): void {
+    if (this.#each === undefined && this.#exceptions.size < mostExceptions) {
+      this.#exceptions.set(index, version);
+    } else this.#listed()[index] = version;
+  }
+
+  /** The same for the slots from `from` up to `end`. */
+  fill(version: number, from: number, end: number): void {
+    const isUsual = version === this.#usual && this.#exceptions.size === 0;
+    if (this.#each !== undefined || !isUsual) this.#listed().fill(version, from, end);
+  }
+
+  #listed(): Float64Array {
+    if (this.#each !== undefined) return this.#each;
+    const each = new Float64Array(slotsPerGroup);
+    // Memory with zeros costs nothing until it is used.
+    if (this.#usual !== 0) each.fill(this.#usual);
+    for (const [index, version] of this.#exceptions) each[index] = version;
+    this.#exceptions.clear();
+    this.#each = each;
+    return each;
   }
 }

@@ -326,3 +326,28 @@ t.test('a checkpoint can be read while newer ones are written', async (t) => {
   reader.release();
   t.equal(text(await read(file)), text(model));
 });
+
+t.test(
+  'a file that cannot become shorter is not tried again before the next checkpoint',
+  async (t) => {
+    const disk = new MemoryDisk([directory]);
+    await CheckpointFile.create(disk, path, `${path}-new`);
+    const file = await CheckpointFile.open(disk, path);
+    const write = (index: number, pageCount: number): Promise<void> => {
+      const page = (_: unknown, at: number) => ({ number: at + 1, content: contentOf(index) });
+      const changed = Array.from({ length: pageCount }, page);
+      return file.write(metaAt(index, 1), [{ name: 'a', isNew: true, pageCount, changed }]);
+    };
+    await write(1, 400);
+    await write(2, 10);
+    t.ok(file.isMostlyFree);
+    disk.fullAt = 0;
+    disk.keepsZeroedSpace = false;
+    await t.rejects(file.compact(), DiskFullError);
+    t.notOk(file.isMostlyFree);
+    disk.fullAt = Number.POSITIVE_INFINITY;
+    await write(3, 10);
+    t.ok(file.isMostlyFree);
+    await file.close();
+  },
+);

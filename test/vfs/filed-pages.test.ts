@@ -185,7 +185,7 @@ t.test('other threads read while pages leave the memory and come back', async (t
   for (let at = 0; at < 400; at++) if (at % 3 !== 2) memory.page(first + at);
   const changes: PageChanges = {
     slabs: memory.frames.changesSince(0),
-    groups: memory.slots.groups.map((group) => group.memory),
+    groups: memory.slots.groups.map((group) => group.shared),
     nodes: [],
     spares: [],
     reader,

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
+import { loadHashing } from '../../base/hashing.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { connectTo } from '../../native/endpoints.ts';
 import type { Server } from '../../protocol/log.ts';
@@ -267,6 +268,8 @@ class RaftWorker {
 async function run(parent: MessagePort, { data: port }: RaftProgramData): Promise<void> {
   wakeSoon();
   keepNodeWarnings();
+  // The snapshots need it before the log can be read. Who waits for it gets the error.
+  loadHashing().catch(() => {});
   const data = await new Promise<RaftThreadData>((resolve) => port.once('message', resolve));
   port.close();
   const { tls } = data;

@@ -43,7 +43,7 @@ export class PooledThread {
     const { frames, slots } = memory;
     const changes: Omit<PageChanges, 'spill'> = {
       slabs: frames.changesSince(this.seenSlabs),
-      groups: slots.groups.slice(this.#seenGroups).map((group) => group.memory),
+      groups: slots.groups.slice(this.#seenGroups).map((group) => group.shared),
       nodes: nodes.blocks.slice(this.#seenNodes).map(({ buffer }) => buffer as SharedArrayBuffer),
       spares: frames.takeSpares(this.usedSlabs),
       reader: this.reader,

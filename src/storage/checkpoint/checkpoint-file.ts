@@ -22,7 +22,7 @@ import { type Generation, placeOf } from './generation.ts';
 import { GenerationReader } from './generation-reader.ts';
 import { type DatabaseChange, GenerationWriter } from './generation-writer.ts';
 import { pagesInLastBlocks } from './last-blocks.ts';
-import { claimBlocks, loadGeneration } from './load-generation.ts';
+import { claimBlocks, loadGeneration, type OnMeta } from './load-generation.ts';
 
 /**
  * All databases as they were after one entry of the log, in one file. A new checkpoint writes only what has changed since the
@@ -49,7 +49,9 @@ export class CheckpointFile {
    * sync. After a power cut the file could hold the checkpoint before. So nothing is written over that one before a sync.
    */
   #isDurable = false;
-  #isChecked = false;
+  readonly #checking: Generator<undefined, void>;
+  /** The last `write` has succeeded. */
+  #hasWritten = false;
   #readers = 0;
   #closed = false;
   /** A write or a sync has failed: nobody knows what the disk holds. */
@@ -75,12 +77,12 @@ export class CheckpointFile {
    * Reads the newest checkpoint, but not its pages.
    * @throws StorageError when the file is damaged
    */
-  static async open(disk: Disk, path: string): Promise<CheckpointFile> {
+  static async open(disk: Disk, path: string, onMeta?: OnMeta): Promise<CheckpointFile> {
     const writing = durableInSteps(await disk.openForWriting(path));
     const reading = await disk.openForReading(path);
     try {
       const blocks = new Blocks(rootBlocks, Math.ceil(reading.sizeBytes / checkpointBlockBytes));
-      const from = { path, file: reading, checksum: disk.crc ?? crc };
+      const from = { path, file: reading, checksum: disk.crc ?? crc, onMeta };
       const current = await loadGeneration(from);
       return new CheckpointFile({ disk, path, reading, writing, blocks, current });
     } catch (error) {
@@ -98,17 +100,17 @@ export class CheckpointFile {
     this.#blocks = parts.blocks;
     this.#current = parts.current;
     this.#nextNumber = parts.current.number + 1;
+    const from = { path: parts.path, file: parts.reading, checksum: this.#checksum };
+    this.#checking = claimBlocks(from, parts.current, parts.blocks);
   }
 
   /**
-   * Finds out which blocks are free, for the first write. With millions of pages this takes a while.
-   * @throws StorageError when the file is damaged
+   * Does one step to find out which blocks are free, for the first write. With millions of pages there are many steps. Returns true when all
+   * are done.
+   * @throws StorageError when the file is damaged. Do not write to it then
    */
-  checkBlocks(): void {
-    if (this.#isChecked) return;
-    const from = { path: this.#path, file: this.#reading, checksum: this.#checksum };
-    claimBlocks(from, this.#current, this.#blocks);
-    this.#isChecked = true;
+  checkSomeBlocks(): boolean {
+    return this.#checking.next().done === true;
   }
 
   /** The entry of the log with which the newest checkpoint ends. Undefined: there is none. */
@@ -127,10 +129,13 @@ export class CheckpointFile {
     return this.#current;
   }
 
-  /** After a VACUUM most of the file may be free. While somebody reads an older checkpoint, it cannot become shorter. */
+  /**
+   * Whether `compact` is due: after a VACUUM most of the file may be free. While somebody reads an older checkpoint, it cannot become shorter.
+   * After a write has failed, nothing is due until one succeeds: `compact` would fail again and again.
+   */
   get isMostlyFree(): boolean {
     const { length, usedShare } = this.#blocks;
-    return this.#isChecked && length >= shortFile && usedShare < leastUsedShare;
+    return this.#hasWritten && length >= shortFile && usedShare < leastUsedShare;
   }
 
   /** A write has failed in such a way that the file takes no more. */
@@ -166,13 +171,14 @@ export class CheckpointFile {
     changes: Iterable<DatabaseChange> | AsyncIterable<DatabaseChange>,
   ): Promise<void> {
     assert(!this.#busy, 'one checkpoint at a time');
+    this.#hasWritten = false;
     if (this.#failure !== undefined) throw this.#failure;
     this.#busy = true;
     const checksum = this.#checksum;
     const writer = new GenerationWriter(this.#writing, this.#blocks, checksum);
     const number = this.#nextNumber;
     try {
-      this.checkBlocks();
+      while (!this.checkSomeBlocks());
       await this.#makeDurable();
       const next = await writer.write(this.#current, number, meta, changes);
       await this.#writing.sync();
@@ -188,6 +194,7 @@ export class CheckpointFile {
       this.#current = next.generation;
       this.#nextNumber = number + 1;
       this.#blocks.replace(number, writer.replaced.concat(abandoned));
+      this.#hasWritten = true;
     } catch (error) {
       if (!(error instanceof DiskFullError || writer.sourceFailed)) this.#failure = error;
       this.#blocks.give(writer.taken);

@@ -15,6 +15,8 @@ import { databasesInContent } from './content-changes.ts';
 import { tablePages } from './format.ts';
 import type { Generation } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
+import type { OnMeta } from './load-generation.ts';
+import { removedCheckpoint } from './remove-checkpoint.ts';
 
 /** What a `CheckpointKeeper` needs. */
 export interface CheckpointKeeperParts {
@@ -62,29 +64,38 @@ export class CheckpointKeeper {
     this.#path = join(parts.directory, checkpointName);
   }
 
-  /** Opens the checkpoint, if `names`, the files of the directory, have one. Its pages are checked when they are read. */
-  async open(names: readonly string[]): Promise<void> {
+  /**
+   * Opens the checkpoint, if `names`, the files of the directory, have one. Its pages are checked when they are read.
+   * @param onMeta is not called when the file is open already
+   */
+  async open(names: readonly string[], onMeta?: OnMeta): Promise<void> {
     if (this.#file !== undefined || !names.includes(checkpointName)) return;
-    await this.#removeIfDamaged(async () => {
-      this.#use(await CheckpointFile.open(this.#parts.disk, this.#path));
-    });
-  }
-
-  /** The second part of `open`: see `CheckpointFile.checkBlocks`. */
-  checkBlocks(): Promise<void> {
-    return this.#removeIfDamaged(async () => this.#file?.checkBlocks());
-  }
-
-  async #removeIfDamaged(read: () => Promise<void>): Promise<void> {
     try {
-      await read();
+      this.#use(await CheckpointFile.open(this.#parts.disk, this.#path, onMeta));
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       const { logger } = this.#parts;
       logger.warn({ err: error }, 'the checkpoint is damaged: the server starts from a snapshot');
-      if (this.#file === undefined) await this.#removeFile();
-      else await this.#remove();
+      await this.#removeFile();
     }
+  }
+
+  /**
+   * The first checkpoint after a start has to know which blocks are free: see `CheckpointFile.checkSomeBlocks`.
+   * @throws StorageError when the file is damaged. It is removed, and the server has to start again
+   */
+  async #checkBlocks(): Promise<void> {
+    try {
+      while (!this.#closed && this.#file?.checkSomeBlocks() === false) await this.#nextTurn();
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error;
+      await this.#remove();
+      throw removedCheckpoint(this.#path, error.offset, error);
+    }
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise((next) => this.#parts.clock.nextTurn(next));
   }
 
   /** The last entry of the newest checkpoint. Undefined: there is none. */
@@ -178,6 +189,7 @@ export class CheckpointKeeper {
     }
     let written: number | undefined;
     await this.#inTurn(async () => {
+      await this.#checkBlocks();
       if (this.#closed) return;
       try {
         written = await this.#write(meta, changesSince);
@@ -195,8 +207,7 @@ export class CheckpointKeeper {
   async pageWith(checksum: number): Promise<StoredPage | undefined> {
     for (const { name, tables } of this.#file?.generation.databases.values() ?? []) {
       for (const [table, { entries }] of tables.entries()) {
-        if (table % tablesPerTurn === 0)
-          await new Promise<void>((next) => this.#parts.clock.nextTurn(next));
+        if (table % tablesPerTurn === 0) await this.#nextTurn();
         for (let i = 0; i < tablePages; i++) {
           if (entries[2 * i] === 0 || entries[2 * i + 1] !== checksum) continue;
           return { database: name, number: table * tablePages + i + 1, checksum };

@@ -1,4 +1,5 @@
 import { WireError } from '../../base/errors.ts';
+import type { SnapshotMeta } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk.ts';
 import { StorageError } from '../errors.ts';
 import { rejoin } from '../findings.ts';
@@ -18,17 +19,21 @@ import {
 import type { Generation, StoredDatabase, Table } from './generation.ts';
 
 /** Reads that are under way at the same time. */
-const readsAtOnce = 16;
-/** Tables that lie near each other are read together: up to 1 MiB. */
-const longestRun = 256;
+const readsAtOnce = 8;
+/** Tables that lie near each other are read together: up to 512 KiB. */
+const longestRun = 128;
 /** Up to this many blocks without a table are read, too: two reads would take longer. */
 const longestGap = 32;
+
+/** Gets the last entry of a checkpoint before the tables are read, which takes long. They may still turn out to be damaged. */
+export type OnMeta = (meta: SnapshotMeta | undefined) => void;
 
 /** Where a generation is read from. */
 export interface LoadedFrom {
   readonly path: string;
   readonly file: ReadableFile;
   readonly checksum: (bytes: Uint8Array) => number;
+  readonly onMeta?: OnMeta | undefined;
 }
 
 /**
@@ -42,28 +47,33 @@ export async function loadGeneration(from: LoadedFrom, blocks?: Blocks): Promise
   const root = newestRoot(bytes, from.checksum);
   if (root === undefined) throw damaged(from, 0, 'no root record is whole');
   const directory = await readDirectory(from, root);
+  from.onMeta?.(directory.meta);
   const databases = new Map<string, StoredDatabase>();
   for (const entry of directory.databases) databases.set(entry.name, await readTables(from, entry));
   const length = Math.ceil(root.directoryBytes / checkpointBlockBytes);
   const directoryBlocks = Array.from({ length }, (_, i) => root.directory.block + i);
   const { meta } = directory;
   const generation: Generation = { number: root.generation, meta, databases, directoryBlocks };
-  if (blocks !== undefined) claimBlocks(from, generation, blocks);
+  if (blocks !== undefined) for (const _ of claimBlocks(from, generation, blocks));
   return generation;
 }
 
-/** Marks the blocks of a generation as used. @throws StorageError when two pages have the same block */
-export function claimBlocks(
+/** Tables whose blocks are marked in one step: about a millisecond. */
+const tablesPerStep = 64;
+
+/** Marks the blocks of a generation as used, in steps. @throws StorageError when two pages have the same block */
+export function* claimBlocks(
   from: LoadedFrom,
   { databases, directoryBlocks }: Generation,
   blocks: Blocks,
-): void {
+): Generator<undefined, void> {
   const isOnce = (isFree: boolean): void => {
     if (!isFree) throw damaged(from, 0, 'a block is used twice');
   };
   for (const block of directoryBlocks) isOnce(blocks.claim(block));
   for (const { tables } of databases.values()) {
-    for (const { block, entries } of tables) {
+    for (const [at, { block, entries }] of tables.entries()) {
+      if (at % tablesPerStep === tablesPerStep - 1) yield undefined;
       isOnce(blocks.claim(block) && blocks.claimPlaces(entries));
     }
   }
@@ -93,14 +103,17 @@ async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<Stor
   // Like SQLite in WebAssembly, this needs a machine with little-endian numbers.
   const places = new Uint32Array(new SharedArrayBuffer(entry.tables.length * checkpointBlockBytes));
   const tables = entry.tables.map(
-    (place, at): Table => ({
-      ...place,
+    ({ block, checksum }, at): Table => ({
+      block,
+      checksum,
       entries: places.subarray(at * wordsPerTable, (at + 1) * wordsPerTable),
     }),
   );
   const runs = runsOf(tables);
   const readers = Array.from({ length: Math.min(readsAtOnce, runs.length) }, async () => {
-    for (let run = runs.pop(); run !== undefined; run = runs.pop()) await readRun(from, run);
+    // The first use of new memory takes longer than reading into it.
+    const buffer = Buffer.allocUnsafeSlow(longestRun * checkpointBlockBytes);
+    for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, buffer);
   });
   await Promise.all(readers);
   return { name, pageCount, tables, places };
@@ -123,11 +136,9 @@ function runsOf(tables: readonly Table[]): Table[][] {
   return runs;
 }
 
-async function readRun(from: LoadedFrom, run: readonly Table[]): Promise<void> {
+async function readRun(from: LoadedFrom, run: readonly Table[], buffer: Buffer): Promise<void> {
   const first = run[0]?.block ?? 0;
-  const bytes = Buffer.allocUnsafeSlow(
-    ((run.at(-1)?.block ?? 0) + 1 - first) * checkpointBlockBytes,
-  );
+  const bytes = buffer.subarray(0, ((run.at(-1)?.block ?? 0) + 1 - first) * checkpointBlockBytes);
   const read = await from.file.read(bytes, first * checkpointBlockBytes);
   for (const { block, checksum, entries } of run) {
     const at = (block - first) * checkpointBlockBytes;

@@ -1,9 +1,8 @@
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { crc } from '../crc.ts';
 import type { Disk, ReadableFile } from '../disk.ts';
-import { StorageError } from '../errors.ts';
 import { checkpointName } from '../file-names.ts';
-import { removeCheckpoint } from './remove-checkpoint.ts';
+import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 
 /** A checkpoint from which a running server reads pages: see vfs/filed-pages.ts. */
 export interface OpenPageFile extends ReadableFile {
@@ -30,10 +29,7 @@ export async function openPageFile(
     failed: (offset, cause) => {
       if (hasFailed) return;
       hasFailed = true;
-      const nextStep = 'Start the server again: it reads a snapshot and the log instead';
-      const what = `the ${basename(path)} is damaged and was removed`;
-      const error = new StorageError(path, offset, what, nextStep);
-      error.cause = cause;
+      const error = removedCheckpoint(path, offset, cause);
       removeCheckpoint(disk, directory).then(
         () => fatal(error),
         (failure) => fatal(failure),

@@ -1,9 +1,27 @@
 import { join } from 'node:path';
 import type { Disk } from '../disk.ts';
+import { StorageError } from '../errors.ts';
 import { checkpointName } from '../file-names.ts';
 
 /** Removes the checkpoint, durably. The next start reads and checks a snapshot and the log instead. */
 export async function removeCheckpoint(disk: Disk, directory: string): Promise<void> {
   await disk.remove(join(directory, checkpointName));
   await disk.syncDirectory(directory);
+}
+
+/** The error that ends a server whose checkpoint has turned out to be damaged. */
+export function removedCheckpoint(
+  path: string,
+  offset: number | undefined,
+  cause: unknown,
+): StorageError {
+  const nextStep = 'Start the server again: it reads a snapshot and the log instead';
+  const error = new StorageError(
+    path,
+    offset,
+    `the ${checkpointName} is damaged and was removed`,
+    nextStep,
+  );
+  error.cause = cause;
+  return error;
 }

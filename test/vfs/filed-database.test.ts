@@ -1,0 +1,135 @@
+import t from 'tap';
+import { seededRandom } from '../../src/base/random.ts';
+import { pageBytes } from '../../src/protocol/commands.ts';
+import { changedPages } from '../../src/vfs/changed-pages.ts';
+import type { Database } from '../../src/vfs/database.ts';
+import type { PageFile } from '../../src/vfs/filed-pages.ts';
+import { slotOf } from '../../src/vfs/page-map.ts';
+import { PageStore } from '../../src/vfs/page-store.ts';
+import { publishFiled } from '../../src/vfs/publish-steps.ts';
+import { SharedPages } from '../../src/vfs/shared-pages.ts';
+import { slotsPerGroup } from '../../src/vfs/slot-table.ts';
+import type { Version } from '../../src/vfs/version.ts';
+
+/** Whole groups of slots, a group with pages that were never written, and a short one. */
+const pageCount = 4 * slotsPerGroup + 300;
+const holes = new Set([7, 2 * slotsPerGroup + 512, 2 * slotsPerGroup + 513]);
+
+/** Each block of the file begins with its number. Some checksums are 0. */
+const blockOf = (page: number): number => (holes.has(page) ? 0 : pageCount + 10 - page);
+const markOf = (page: Uint8Array): number => Buffer.from(page).readUInt32LE();
+const checksum = (page: Uint8Array): number => markOf(page) % 1000;
+
+function readNow(target: Uint8Array, offset: number): number {
+  const bytes = Buffer.from(target.buffer, target.byteOffset, target.length);
+  for (let at = 0; at < bytes.length; at += pageBytes) {
+    bytes.writeUInt32LE((offset + at) / pageBytes, at);
+  }
+  return target.length;
+}
+
+const file: PageFile = {
+  ...{ readNow, checksum, descriptor: 3 },
+  read: async (...where) => readNow(...where),
+  failed: () => t.fail('no page is damaged'),
+  close: async () => {},
+};
+
+/** A database whose pages are in the file, as after a start. */
+function started(): { database: Database; places: Uint32Array; store: PageStore } {
+  const places = new Uint32Array(new SharedArrayBuffer(8 * pageCount));
+  for (let page = 1; page <= pageCount; page++) {
+    places.set([blockOf(page), blockOf(page) % 1000], 2 * (page - 1));
+  }
+  const store = new PageStore({ allPages: 2048 });
+  const database = store.create('db');
+  const filed = store.memory.openFile(file, () => {});
+  Array.from(publishFiled(database, { name: 'db', pageCount, places }, filed));
+  database.commitOldest();
+  return { database, places, store };
+}
+
+/** The mark of each of these pages, as the main thread and as an SQL thread read it. 0: it was never written. */
+function marks(database: Database, version: Version, pages: readonly number[]): number[][] {
+  const { memory, nodes } = database.store;
+  const thread = new SharedPages({
+    read: (_, ...where) => readNow(...where),
+    ask: (slot) => {
+      throw new Error(`slot ${slot} cannot be read`);
+    },
+    ...{ checksum, isWholeBatch: () => false },
+  });
+  thread.follow({
+    groups: structuredClone(memory.slots.groups.map((group) => group.shared)),
+    slabs: memory.frames.changesSince(0),
+    ...{ nodes: [], spares: [], log: [], spill: undefined },
+    ...{ reader: new Int32Array(1), file: memory.fileWords },
+  });
+  const slots = pages.map((page) => slotOf(nodes.blocks, version, page));
+  return [
+    slots.map((slot) => slot && markOf(thread.page(slot))),
+    slots.map((slot) => slot && markOf(memory.glimpse(slot))),
+  ];
+}
+
+function change(database: Database, pages: readonly number[]): void {
+  const content = Buffer.alloc(pageBytes, 0xee);
+  database.applyRemote(pages.map((number) => ({ number, content })));
+}
+
+const random = seededRandom(1);
+const edges = [1, 2, 3, 4].flatMap((group) => [-1, 0, 1].map((by) => group * slotsPerGroup + by));
+const some = Array.from({ length: 3000 }, () => random.int(2, pageCount));
+const sample = [...new Set([...holes, ...edges, ...some, pageCount])].sort((a, b) => a - b);
+
+t.test('each page of a large database is read from its block', (t) => {
+  const { database, store } = started();
+  const all = Array.from({ length: pageCount }, (_, i) => i + 1);
+  const wrong = all.filter((page) => {
+    const slot = database.slotOf(page, database.committed);
+    return (slot && store.memory.placeOf(slot)[0]) !== blockOf(page);
+  });
+  t.same(wrong, []);
+  const wanted = sample.map(blockOf);
+  t.same(marks(database, database.committed, sample), [wanted, wanted]);
+  t.ok(store.nodes.births.length < 600, 'most pages need no node of their own');
+  t.end();
+});
+
+t.test('changes leave the old version and the places in the checkpoint as they are', (t) => {
+  const { database, places, store } = started();
+  const placesBefore = Buffer.from(places.slice().buffer);
+  const old = database.committed;
+  database.pin(old);
+  const changed = sample.filter((_, at) => at % 2 === 0);
+  change(database, changed);
+  const before = sample.map(blockOf);
+  const after = before.map((mark, at) => (at % 2 === 0 ? 0xeeeeeeee : mark));
+  t.same(marks(database, old, sample), [before, before]);
+  t.same(marks(database, database.committed, sample), [after, after]);
+  const listed = [...changedPages(store, database.committed, old.number)];
+  t.same(
+    listed.filter((page) => !holes.has(page) || changed.includes(page)),
+    changed,
+  );
+  t.equal(Array.from(changedPages(store, database.committed, -1)).length, pageCount);
+
+  database.unpin(old);
+  change(database, changed);
+  t.same(marks(database, database.committed, sample), [after, after], 'slots are used again');
+  const slots = changed.map((page) => database.slotOf(page, database.committed));
+  t.ok(
+    slots.every((slot) => store.memory.isOnlyInMemory(slot)),
+    'without their old blocks',
+  );
+  t.ok(Buffer.from(places.buffer).equals(placesBefore));
+  t.end();
+});
+
+t.test('a large database gives all its slots back', (t) => {
+  const { database, store } = started();
+  change(database, sample);
+  database.close();
+  t.same([store.memory.livePages, store.memory.filed?.count], [0, 0]);
+  t.end();
+});
