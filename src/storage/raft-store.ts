@@ -307,9 +307,8 @@ export class DiskRaftStore implements RaftStore {
     if (vote) await this.#storeVote(vote);
     if (snapshot) await this.#install(snapshot);
     if (truncateFrom !== undefined) await this.#log.truncate(truncateFrom);
-    if (entries.length === 0) return;
     this.#pace.logGets(entries);
-    await this.#log.append(entries);
+    if (entries.length > 0) await this.#log.append(entries);
   }
 
   async #storeVote(vote: Vote): Promise<void> {

@@ -37,7 +37,7 @@ export class SnapshotPace {
 
   /** These entries go into the log now. */
   logGets(entries: readonly Entry[]): void {
-    if (this.#snapshots === 0) return;
+    if (this.#snapshots === 0 || entries.length === 0) return;
     for (const entry of entries) this.#logBytes += entryBytes(entry);
     this.#busyUntil = this.#clock.now() + busyForMs;
   }
