@@ -1,4 +1,5 @@
 import type { Clock } from '../base/clock.ts';
+import { nextTurn } from '../base/next-turn.ts';
 import type { FiledChanges, HeldFile } from '../protocol/held-file.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import type { Database } from '../vfs/database.ts';
@@ -8,7 +9,6 @@ import type { PageStore } from '../vfs/page-store.ts';
 import { publishFiled } from '../vfs/publish-steps.ts';
 import type { Version } from '../vfs/version.ts';
 import { type FreedPages, peekAt } from './freed-pages.ts';
-import { nextTurn } from './next-turn.ts';
 import { restoreSnapshot } from './snapshot-reader.ts';
 
 /** What a `PageFiling` needs. */

@@ -1,12 +1,12 @@
 import type { Clock } from '../base/clock.ts';
 import { WireError } from '../base/errors.ts';
+import { nextTurn } from '../base/next-turn.ts';
 import { ByteStream } from '../protocol/byte-stream.ts';
 import { type Page, pageBytes } from '../protocol/commands.ts';
 import { decodeChangedPages } from '../protocol/page-changes.ts';
 import { readHead, readHeadOfDatabase } from '../protocol/snapshot-content.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import { deletedDatabasePage } from '../vfs/page-one.ts';
-import { nextTurn } from './next-turn.ts';
 
 /** Pages applied between two turns of the event loop: well under a millisecond. */
 const pagesPerSlice = 64;

@@ -1,5 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
+import { nextTurn } from '../base/next-turn.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { type ChangedDatabase, headOfChanges } from '../protocol/page-changes.ts';
 import { bytesOfPart, type SharedPart } from '../protocol/shared-part.ts';
@@ -7,7 +8,6 @@ import { headOf, headOfDatabase, snapshotBytes } from '../protocol/snapshot-cont
 import type { EntryName, SnapshotData } from '../raft/types.ts';
 import type { Database } from '../vfs/database.ts';
 import type { Image } from '../vfs/image.ts';
-import { nextTurn } from './next-turn.ts';
 import type { PageFiling, VersionOf } from './page-filing.ts';
 import { SnapshotMarks, type Versions } from './snapshot-marks.ts';
 

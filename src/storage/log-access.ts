@@ -3,7 +3,7 @@ import { crc } from './crc.ts';
 import { readFullyNow } from './node-disk.ts';
 import { isWholeBatch } from './segment.ts';
 
-/** The checksums of the log, computed by this function. */
+/** The functions that check pages and batches of the log, with this implementation of the checksum. */
 export function logChecks(checksum: typeof crc) {
   return { checksum, isWholeBatch: (batch: Buffer): boolean => isWholeBatch(batch, checksum) };
 }

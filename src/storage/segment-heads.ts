@@ -61,7 +61,7 @@ export async function readHeads(
   covered: Index,
 ): Promise<readonly ReadEntry[] | undefined> {
   const { file } = from;
-  /** What was read from `offset` on. */
+  /** The bytes of the segment from `offset` on, as far as they are read already. */
   let ahead = await readFrom(file, 0, firstBytes);
   if (ahead.length < segmentHeaderBytes || ahead.readBigUInt64LE() !== BigInt(segmentFormat)) {
     return undefined;

@@ -1,4 +1,5 @@
 import type { Clock } from '../base/clock.ts';
+import { nextTurn } from '../base/next-turn.ts';
 import type { Entry } from '../raft/types.ts';
 import { entryBytes } from './segment.ts';
 
@@ -35,7 +36,7 @@ export class SnapshotPace {
     this.#clock = clock;
   }
 
-  /** These entries go into the log now. */
+  /** Counts entries that the store appends to the log now. */
   logGets(entries: readonly Entry[]): void {
     if (this.#snapshots === 0 || entries.length === 0) return;
     for (const entry of entries) this.#logBytes += entryBytes(entry);
@@ -61,7 +62,7 @@ export class SnapshotPace {
         const isAhead = this.#logBytes - logBytesBefore < bytes * mostLogShare;
         if (!isAhead || clock.now() >= this.#busyUntil) restMs = 0;
         if (restMs < shortestRestMs) {
-          await new Promise<void>((next) => clock.nextTurn(next));
+          await nextTurn(clock);
         } else {
           await new Promise<void>((next) => clock.after(Math.min(restMs, longestRestMs), next));
           restMs = 0;

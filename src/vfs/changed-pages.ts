@@ -35,7 +35,7 @@ export function* changedSlots(
       const page = first + index * span;
       if (page > tree.pageCount) return;
       const child = nodes.get(node, index);
-      // Slots that follow each other have come together.
+      // The slots of a negative entry have all come with the same version.
       if (child < 0) yield* memory.birthOf(-child) > since ? row(page, -child) : [];
       else if (level > 1 && child !== 0) yield* visit(child, level - 1, page);
       else if (level > 1) yield* holes(page, Math.min(page + span - 1, tree.pageCount));

@@ -6,8 +6,8 @@ import { assert } from '../base/assert.ts';
  * the root of such a tree. A new version copies the nodes on the way to the pages that it changes, and shares all others. So a
  * version never changes, and any thread can read it without a lock.
  *
- * A negative entry stands for a node of the lowest level whose slots follow each other: it is the first of them. After a start nearly all
- * pages have such slots, so the tree is small, and it is made quickly.
+ * A negative entry stands for a node of the lowest level whose slots follow each other. The entry is minus the first slot. After a start nearly
+ * all pages have such slots, so the tree is small, and it is made quickly.
  */
 
 const entryBits = 8;

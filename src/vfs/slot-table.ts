@@ -9,12 +9,12 @@ const groupMask = slotsPerGroup - 1;
 const columnBytes = 4 * slotsPerGroup;
 const groupBytes = 3 * columnBytes + slotsPerGroup;
 
-/** What another thread needs for a `SlotGroup`. */
+/** The shared memory of a `SlotGroup`. An SQL thread makes its own `SlotGroup` from it. */
 export interface SharedGroup {
   readonly memory: SharedArrayBuffer;
   /**
-   * The places with which the slots have come, in the memory of the checkpoint that lists them. Nobody changes them. A copy would take most of
-   * the time of a start.
+   * The places with which the slots have come, in the memory of the checkpoint that lists them. Nobody changes this list. A copy would make a
+   * start slower.
    */
   readonly firstPlaces: Uint32Array | undefined;
 }
@@ -62,7 +62,7 @@ export function indexIn(slot: number): number {
 /** The slots, on the main thread. */
 export class SlotTable {
   readonly groups: SlotGroup[] = [];
-  /** By group. */
+  /** The versions with which the slots have come, for each group. */
   readonly #births: Births[] = [];
   #free: number[] = [];
   /** Slot 0 stands for nothing. */
@@ -181,7 +181,7 @@ const mostExceptions = 1024;
 class Births {
   readonly #usual: number;
   readonly #exceptions = new Map<number, number>();
-  /** If there is this list, only it counts. */
+  /** A version for each slot. When this list exists, `#usual` and `#exceptions` do not count any more. */
   #each: Float64Array | undefined;
 
   constructor(usual: number) {

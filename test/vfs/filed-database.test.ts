@@ -1,4 +1,5 @@
-import t from 'tap';
+import { isDeepStrictEqual } from 'node:util';
+import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { changedPages } from '../../src/vfs/changed-pages.ts';
@@ -77,6 +78,11 @@ function change(database: Database, pages: readonly number[]): void {
   database.applyRemote(pages.map((number) => ({ number, content })));
 }
 
+/** Like `t.same`, which takes minutes to print the differences of long lists. */
+function same(t: Test, found: unknown, wanted: unknown, message = 'the lists are the same'): void {
+  t.ok(isDeepStrictEqual(found, wanted), message);
+}
+
 const random = seededRandom(1);
 const edges = [1, 2, 3, 4].flatMap((group) => [-1, 0, 1].map((by) => group * slotsPerGroup + by));
 const some = Array.from({ length: 3000 }, () => random.int(2, pageCount));
@@ -89,9 +95,9 @@ t.test('each page of a large database is read from its block', (t) => {
     const slot = database.slotOf(page, database.committed);
     return (slot && store.memory.placeOf(slot)[0]) !== blockOf(page);
   });
-  t.same(wrong, []);
+  same(t, wrong, []);
   const wanted = sample.map(blockOf);
-  t.same(marks(database, database.committed, sample), [wanted, wanted]);
+  same(t, marks(database, database.committed, sample), [wanted, wanted]);
   t.ok(store.nodes.births.length < 600, 'most pages need no node of their own');
   t.end();
 });
@@ -105,10 +111,11 @@ t.test('changes leave the old version and the places in the checkpoint as they a
   change(database, changed);
   const before = sample.map(blockOf);
   const after = before.map((mark, at) => (at % 2 === 0 ? 0xeeeeeeee : mark));
-  t.same(marks(database, old, sample), [before, before]);
-  t.same(marks(database, database.committed, sample), [after, after]);
+  same(t, marks(database, old, sample), [before, before]);
+  same(t, marks(database, database.committed, sample), [after, after]);
   const listed = [...changedPages(store, database.committed, old.number)];
-  t.same(
+  same(
+    t,
     listed.filter((page) => !holes.has(page) || changed.includes(page)),
     changed,
   );
@@ -116,7 +123,7 @@ t.test('changes leave the old version and the places in the checkpoint as they a
 
   database.unpin(old);
   change(database, changed);
-  t.same(marks(database, database.committed, sample), [after, after], 'slots are used again');
+  same(t, marks(database, database.committed, sample), [after, after], 'slots are used again');
   const slots = changed.map((page) => database.slotOf(page, database.committed));
   t.ok(
     slots.every((slot) => store.memory.isOnlyInMemory(slot)),
@@ -130,6 +137,6 @@ t.test('a large database gives all its slots back', (t) => {
   const { database, store } = started();
   change(database, sample);
   database.close();
-  t.same([store.memory.livePages, store.memory.filed?.count], [0, 0]);
+  same(t, [store.memory.livePages, store.memory.filed?.count], [0, 0]);
   t.end();
 });

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import { nextTurn } from '../../base/next-turn.ts';
 import type { ChangesSince, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import type { Disk } from '../disk.ts';
 import { DiskFullError, StorageError } from '../errors.ts';
@@ -85,17 +86,14 @@ export class CheckpointKeeper {
    * @throws StorageError when the file is damaged. It is removed, and the server has to start again
    */
   async #checkBlocks(): Promise<void> {
+    const { clock } = this.#parts;
     try {
-      while (!this.#closed && this.#file?.checkSomeBlocks() === false) await this.#nextTurn();
+      while (!this.#closed && this.#file?.checkSomeBlocks() === false) await nextTurn(clock);
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
       await this.#remove();
       throw removedCheckpoint(this.#path, error.offset, error);
     }
-  }
-
-  #nextTurn(): Promise<void> {
-    return new Promise((next) => this.#parts.clock.nextTurn(next));
   }
 
   /** The last entry of the newest checkpoint. Undefined: there is none. */
@@ -207,7 +205,7 @@ export class CheckpointKeeper {
   async pageWith(checksum: number): Promise<StoredPage | undefined> {
     for (const { name, tables } of this.#file?.generation.databases.values() ?? []) {
       for (const [table, { entries }] of tables.entries()) {
-        if (table % tablesPerTurn === 0) await this.#nextTurn();
+        if (table % tablesPerTurn === 0) await nextTurn(this.#parts.clock);
         for (let i = 0; i < tablePages; i++) {
           if (entries[2 * i] === 0 || entries[2 * i + 1] !== checksum) continue;
           return { database: name, number: table * tablePages + i + 1, checksum };

@@ -1,4 +1,4 @@
-import type { Clock } from '../base/clock.ts';
+import type { Clock } from './clock.ts';
 
 /** Resolves in the next turn of the event loop. Long work waits for it regularly, so that other work can run. */
 export function nextTurn(clock: Clock): Promise<void> {
