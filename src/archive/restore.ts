@@ -7,7 +7,7 @@ import type { Entry } from '../protocol/log.ts';
 import { type RestoredDatabase, restoreDatabases } from '../sql/snapshot-reader.ts';
 import { readAhead } from './ahead.ts';
 import type { Archive } from './archive.ts';
-import type { LogName } from './names.ts';
+import type { LogName, SnapshotName } from './names.ts';
 import { holderOf } from './writer-lease.ts';
 
 /** How many pieces of the log are read at the same time. */
@@ -70,7 +70,7 @@ export async function restore(
   if (snapshot !== undefined) {
     await restoreDatabases(archive.readSnapshot(snapshot), (name) => databases.open(name), clock);
   }
-  const replay = new Replay(databases, limitMs, lastIndex, snapshot);
+  const replay = new Replay(databases, limitMs, lastIndex, snapshot, snapshots);
   for (let waitedMs = 0; ; waitedMs += retryMs) {
     // What was said to be complete before the log is read is certainly read.
     const completeMs = (await holderOf(archive))?.completeMs ?? 0;
@@ -105,6 +105,7 @@ class Replay implements Restored {
   readonly #databases: Databases;
   readonly #limitMs: number;
   readonly #lastIndex: Index;
+  readonly #snapshots: readonly SnapshotName[];
   /** The next entry is too late. */
   isDone = false;
   #term = 0 as Term;
@@ -115,8 +116,10 @@ class Replay implements Restored {
     databases: Databases,
     limitMs: number,
     lastIndex: Index,
-    start: { readonly index: Index; readonly timeMs: number } | undefined,
+    start: SnapshotName | undefined,
+    snapshots: readonly SnapshotName[],
   ) {
+    this.#snapshots = snapshots;
     this.#databases = databases;
     this.#limitMs = limitMs;
     this.#lastIndex = lastIndex;
@@ -185,12 +188,17 @@ class Replay implements Restored {
     this.#unfinished.clear();
   }
 
-  #refuseGap({ timeMs }: LogName): never {
+  #refuseGap({ first }: LogName): never {
     if (this.index === 0) {
       throw new GapError('the archive begins later: `dqlited backup list` shows its moments');
     }
+    const from = textOf(this.timeMs ?? 0);
+    // The log behind a gap is of use only from a snapshot on.
+    const next = this.#snapshots.find(({ index }) => index >= first - 1);
     throw new GapError(
-      `the archive lacks what was written between ${textOf(this.timeMs ?? 0)} and ${textOf(timeMs)}: choose a moment before or after`,
+      next === undefined
+        ? `the archive lacks what was written after ${from}: choose a moment before`
+        : `the archive lacks what was written between ${from} and ${textOf(next.timeMs)}: choose a moment before or after`,
     );
   }
 }

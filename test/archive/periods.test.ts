@@ -1,7 +1,9 @@
+import { Readable } from 'node:stream';
 import t from 'tap';
 import { Archive } from '../../src/archive/archive.ts';
 import { logName } from '../../src/archive/names.ts';
 import { periodsOf } from '../../src/archive/periods.ts';
+import { restore } from '../../src/archive/restore.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { addTime, encodeFrames } from '../../src/protocol/commands.ts';
@@ -36,4 +38,22 @@ t.test('a log in one piece covers the time from its first transaction on', async
   const archive = await archiveOf(5);
   const untilMs = firstMs + 4 * minute;
   t.strictSame(await periodsOf(archive), [{ fromMs: firstMs, untilMs, snapshots: 0 }]);
+});
+
+t.test('a moment in a gap is refused, with the moments that can be restored', async (t) => {
+  const archive = await archiveOf(2);
+  const barrier: Entry = {
+    ...{ index: 10 as Index, term: 1 as Term },
+    ...{ type: 'barrier', data: Buffer.alloc(8) },
+  };
+  const piece = { first: barrier.index, last: barrier.index, timeMs: firstMs + 5 * minute };
+  await archive.store.put(logName('cluster', piece), await archive.packLog([barrier]));
+  const database = { applyRemote() {}, applyPart() {}, applyParts() {}, dropParts() {} };
+  const restoreGap = () =>
+    restore(archive, { beforeMs: firstMs + 3 * minute }, { open: () => database }, hurriedClock);
+  await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.000Z: choose a moment before$/);
+
+  const snapshot = { index: 12 as Index, timeMs: firstMs + 7 * minute };
+  await archive.writeSnapshot(snapshot, Readable.from([]), snapshot.timeMs);
+  await t.rejects(restoreGap(), /between 2026-01-01T00:01:00.000Z and 2026-01-01T00:07:00.000Z/);
 });

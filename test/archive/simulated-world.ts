@@ -311,7 +311,10 @@ export class SimulatedWorld {
       .sort((a, b) => a - b);
   }
 
-  /** Restores what a server calls complete, and a moment before. */
+  /**
+   * Restores what a server calls complete, and a moment before.
+   * @param mayBeLost the newest moment may be in a gap. Earlier moments always may, unless the members keep their whole log
+   */
   async #check(mayBeLost: boolean): Promise<void> {
     const completeMs = this.#claims().at(-1);
     const acknowledged = this.#log.writes.findLast(
@@ -326,7 +329,7 @@ export class SimulatedWorld {
     if (completeMs === undefined || writtenMs === undefined) return;
     await this.#checkMoment(archive, writtenMs, mayBeLost);
     const earlierMs = Math.floor(oldestMs + part * (writtenMs - oldestMs));
-    if (earlierMs > oldestMs) await this.#checkMoment(archive, earlierMs, mayBeLost);
+    if (earlierMs > oldestMs) await this.#checkMoment(archive, earlierMs, !this.#isWhole);
     const newest = await lastRestored(archive, undefined);
     if (newest >= (acknowledged?.index ?? 0)) return;
     throw new Error(
@@ -371,7 +374,7 @@ async function lastRestored(archive: Archive, momentMs: number | undefined): Pro
 /** The archive says itself that it has a gap there, or that the bucket was away at the beginning. */
 function isLost({ message }: Error, momentMs: number): boolean {
   if (/^the archive begins later/.test(message)) return true;
-  const [, from = '', until = ''] =
-    /lacks what was written between (\S+) and (\S+):/.exec(message) ?? [];
-  return momentMs >= Date.parse(from) && momentMs <= Date.parse(until);
+  const [, from = '', until] =
+    /lacks what was written (?:between|after) (\S+?)(?: and (\S+))?: /.exec(message) ?? [];
+  return momentMs >= Date.parse(from) && (until === undefined || momentMs <= Date.parse(until));
 }

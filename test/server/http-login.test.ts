@@ -146,7 +146,9 @@ t.test('without an access file, HTTP over TLS needs a certificate', async (t) =>
 });
 
 t.test('users work on while somebody tries many passwords', async (t) => {
-  const { port } = await daemonFor(t, [...server.flags, '--access', file]);
+  // Every guess must reach the check of its password. On a slow machine the usual limit would close some connections before.
+  const handshakes = ['--max-handshakes', '1000'];
+  const { port } = await daemonFor(t, [...server.flags, '--access', file, ...handshakes]);
   const login = 'boss:let me do';
   t.match(await run(port, { login }, 'CREATE TABLE t(x)'), /^200/);
   const flood = Array.from({ length: 200 }, (_, i) =>
