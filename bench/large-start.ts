@@ -24,7 +24,8 @@ const { positionals, values } = parseArgs({
     gigabytes: { type: 'string', default: '10' },
     memory: { type: 'string', default: '1GiB' },
     rounds: { type: 'string', default: '5' },
-    load: { type: 'string', default: '5' },
+    // Long enough for several checkpoints.
+    load: { type: 'string', default: '17' },
     transaction: { type: 'string', default: '0' },
     pages: { type: 'string', default: '1' },
     before: { type: 'string' },
@@ -59,6 +60,11 @@ let server = await start(checkouts.now);
 await fill();
 for (let round = 0; round < Number(values.rounds); round++) {
   for (const [name, checkout] of Object.entries(checkouts)) {
+    // Each server starts with the log and the checkpoint that its own version has left.
+    if (values.before !== undefined) {
+      await server.stop();
+      server = await start(checkout);
+    }
     await (changedRows > 0 ? killAfterTransaction() : killUnderLoad());
     const begin = performance.now();
     const starting = start(checkout);
@@ -144,7 +150,8 @@ async function firstWrite(): Promise<void> {
       connection.close();
       return;
     } catch {
-      await pause(2);
+      // More attempts would take a processor from the server.
+      await pause(10);
     }
   }
 }

@@ -150,7 +150,8 @@ function command(cwd, program, args) {
 
 function filesBelow(folder) {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(folder, entry.name);
+    // `join` would take a third of the time, and each start of a server waits for this.
+    const path = `${folder}/${entry.name}`;
     return entry.isDirectory() ? filesBelow(path) : [path];
   });
 }
@@ -162,9 +163,9 @@ function described(path) {
 }
 
 function digest(parts) {
-  const hash = createHash('sha256');
-  for (const part of parts) hash.update(part).update('\0');
-  return hash.digest('hex');
+  return createHash('sha256')
+    .update(`${parts.join('\0')}\0`)
+    .digest('hex');
 }
 
 function read(path) {

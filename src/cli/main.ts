@@ -1,8 +1,6 @@
 import type { Command } from 'commander';
 import { packageVersion } from '../server/process/package-version.ts';
-import { emptyProgram } from './empty-program.ts';
 import { exitCode, explain } from './failure.ts';
-import { addStartCommand } from './start.ts';
 import { processTerminal, say, type Terminal } from './terminal.ts';
 
 /** Runs the command line of this process and sets its exit code. Errors are printed without a stack. */
@@ -10,6 +8,8 @@ export async function main(args: readonly string[]): Promise<void> {
   const terminal = processTerminal();
   // Handles errors outside of the command's promise, and unhandled rejections. A server adds a handler that comes first.
   process.on('uncaughtException', (error) => process.exit(tell(error, terminal)));
+  // The Raft thread loads its program while this thread loads the rest of the server.
+  if (args[0] === 'start') (await import('../server/thread/raft-program.ts')).loadRaftProgram();
   process.exitCode = await run(args, terminal);
 }
 
@@ -32,6 +32,8 @@ export async function run(args: readonly string[], terminal: Terminal): Promise<
 async function programFor([name]: readonly string[], terminal: Terminal): Promise<Command> {
   const version = packageVersion();
   if (name === 'start') {
+    const { emptyProgram } = await import('./empty-program.ts');
+    const { addStartCommand } = await import('./start.ts');
     const program = emptyProgram(terminal, version);
     addStartCommand(program, terminal, version);
     return program;

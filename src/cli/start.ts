@@ -34,9 +34,7 @@ Examples:
       given.map((name) => [name, String(command.getOptionValue(name))]),
     );
     const config = loadConfig(flags, terminal.environment);
-    // Imported only here, so that the other commands start faster. One thread loads its program while this one loads the rest.
-    const { loadRaftProgram } = await import('../server/thread/raft-program.ts');
-    loadRaftProgram();
+    // Imported only here, so that the other commands start faster.
     const { runDaemon } = await import('../server/run-daemon.ts');
     await runDaemon(config, {
       environment: terminal.environment,

@@ -185,7 +185,7 @@ export interface ServerSettings {
   readonly snapshotTrailing?: number;
   /**
    * Size of the log, in bytes, after which the server writes a snapshot.
-   * The server writes one earlier when it reaches --snapshot-threshold. After a snapshot at most this much of the older log stays. With databases of more than 64 MiB, more of it stays on the disk: up to the size of the databases.
+   * The server writes one earlier when it reaches --snapshot-threshold. After a snapshot at most this much of the older log stays. With databases of more than 64 MiB, more of it stays on the disk: up to the size of the databases. Databases of eight times this size get a checkpoint after 1/32 of it, so that a start is short.
    * Default: `128MiB`
    */
   readonly maxLogSize?: number | string;

@@ -138,7 +138,7 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'filesDamaged' });
   }
 
-  /** Much data was deleted: a new snapshot would free its space on the disk. */
+  /** Asks for a snapshot before it is due: it frees the space of deleted data, or makes the next start shorter. */
   wantSnapshot(): void {
     this.#handle({ type: 'snapshotWanted' });
   }

@@ -32,6 +32,8 @@ export interface ClusterEntryParts {
 
 /** Brings this server into its cluster, and tells other servers to which cluster it belongs. */
 export class ClusterEntry {
+  /** Resolves when Raft has loaded its log. As long as this server searches for its cluster, there is nothing to load. */
+  loaded: Promise<void> = Promise.resolve();
   readonly #parts: ClusterEntryParts;
   /** Undefined when this server has a cluster. */
   #search: ClusterSearch | undefined;
@@ -39,7 +41,7 @@ export class ClusterEntry {
   /** Why the leader does not accept this server. */
   #refusal: string | undefined;
 
-  /** Starts Raft, unless this server has to find its cluster first: see `enter`. */
+  /** Starts Raft, unless this server has to find its cluster first: see `enter`. Wait for `loaded` afterwards. */
   static async prepare(parts: ClusterEntryParts): Promise<ClusterEntry> {
     const entry = new ClusterEntry(parts, await ClusterSearch.of(parts));
     if (entry.#search === undefined) await entry.#begin();
@@ -89,6 +91,7 @@ export class ClusterEntry {
     if (this.#search !== undefined) {
       await this.#search.run(signal);
       await this.#begin();
+      await this.loaded;
       this.#search = undefined;
     }
     const servers = config.join ?? config.cluster?.filter((one) => one !== identity.address);
@@ -122,7 +125,9 @@ export class ClusterEntry {
     const { directory, raft } = this.#parts;
     this.#founding = await directory.founding();
     if (this.#founding !== undefined) raft.useCluster(this.#founding.cluster);
-    await raft.begin();
+    this.loaded = raft.begin();
+    // Who waits for it gets the error.
+    this.loaded.catch(() => {});
   }
 
   /** Asks servers of its cluster for the name of the cluster. C servers and older versions have none. */

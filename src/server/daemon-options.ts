@@ -4,6 +4,7 @@ import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limit
 import { raftOptions } from '../raft/options.ts';
 import type { StateMachineLimits } from '../sql/state-machine-parts.ts';
 import type { Identity } from '../storage/app-files.ts';
+import type { EarlyCheckpoints } from '../storage/checkpoint/checkpoint-pace.ts';
 import type { ClientAccess } from './access/client-access.ts';
 import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';
 import { traceOptions } from './observe/trace-writer.ts';
@@ -41,6 +42,11 @@ const startLogBytes = 256 * 1024 ** 2;
 /** Larger databases have a checkpoint: 64 MiB. A smaller snapshot is written and read in less than half a second. */
 const checkpointFromBytes = 64 * 1024 * 1024;
 
+/** By default after 4 MiB of the log, for databases of 1 GiB and more. */
+function earlyCheckpoints({ maxLogSize }: Config): EarlyCheckpoints {
+  return { logBytes: maxLogSize / 32, dataBytes: 8 * maxLogSize };
+}
+
 /** The settings of Raft and its thread. */
 export function raftThreadOptions(
   config: Config,
@@ -75,6 +81,7 @@ export function raftThreadOptions(
       trailingEntries: config.snapshotTrailing,
       trailingBytes: config.maxLogSize,
       checkpointFromBytes: Math.min(checkpointFromBytes, memory / 4),
+      earlyCheckpoints: earlyCheckpoints(config),
       filedFromBytes: memory / 2,
       autoRecovery: config.autoRecovery,
       expectsEntries: true,

@@ -139,10 +139,10 @@ export class Daemon {
         fatal: parts.fatal,
       });
       machine.proposeTo(raft.proposer);
-      const entering = ClusterEntry.prepare({ ...storage, ...port, raft, place, version });
-      // Meanwhile the Raft thread loads its program and its log.
+      const entry = await ClusterEntry.prepare({ ...storage, ...port, raft, place, version });
+      // Meanwhile the Raft thread loads its log.
       const sql = startSql(config, { ...parts, directory: directory.path, store });
-      const entry = await entering;
+      await entry.loaded;
       const built = {
         ...port,
         ...{ access, directory, disk, listener, httpListener, entry },
@@ -164,7 +164,7 @@ export class Daemon {
         await open.closeConnections();
       }
       await raft?.stop();
-      store.memory.closeFile();
+      store.memory.filed?.closeAtEnd();
       access.close();
       await directory.close();
       throw error;
@@ -313,7 +313,7 @@ export class Daemon {
     await Promise.all([listener.closeConnections(), httpListener.closeConnections()]);
     await this.#archive?.stop();
     await raft.stop();
-    this.#built.store.memory.closeFile();
+    this.#built.store.memory.filed?.closeAtEnd();
     await place.written();
     await directory.close();
   }

@@ -217,6 +217,8 @@ export class PageFiling {
     const file = before === undefined ? await openPageFile?.(changes.path) : undefined;
     const filed = file === undefined ? before : memory.openFile(file, changes.release);
     if (filed === undefined) return;
+    await filed.listInSteps(() => nextTurn(clock));
+    if (memory.filed !== filed) return changes.release();
     for (const { name, pages } of changes.databases) {
       const of = versions.find(({ database }) => database.name === name);
       for (let at = 0; at < pages.length && of !== undefined; at += 3) {

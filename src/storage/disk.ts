@@ -53,6 +53,8 @@ export interface ReadableFile {
   read(target: Uint8Array, offset: number): Promise<number>;
   /** The same at once: the thread waits for the disk. */
   readNow(target: Uint8Array, offset: number): number;
+  /** One read that fills several targets. It may stop anywhere, and resolves to the number of bytes. Use it through `readParts`. */
+  readonly readTogether?: (targets: readonly Uint8Array[], offset: number) => Promise<number>;
   close(): Promise<void>;
 }
 

@@ -24,6 +24,8 @@ export class NodeDisk implements Disk {
       descriptor,
       read: (target, offset) => readFully(path, descriptor, target, offset),
       readNow: (target, offset) => readFullyNow(descriptor, target, offset),
+      readTogether: (targets, offset) =>
+        call(path, (done) => fs.readv(descriptor, targets, offset, done)),
       close: () => closeDescriptor(path, descriptor),
     };
   }

@@ -4,6 +4,7 @@ import type { ArrivingContent, Loaded, RaftStore } from '../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta, Vote } from '../raft/types.ts';
 import { ArrivingFiles } from './arriving-files.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
+import { CheckpointPace } from './checkpoint/checkpoint-pace.ts';
 import { EntryReader } from './entry-reader.ts';
 import { DiskFullError } from './errors.ts';
 import { logFinding } from './findings.ts';
@@ -43,6 +44,7 @@ const logShareOfSnapshot = 1 / 2;
  */
 export class DiskRaftStore implements RaftStore {
   readonly space: Space;
+  readonly checkpointPace: CheckpointPace;
   readonly #options: DiskRaftStoreOptions;
   readonly #watch: StallWatch;
   readonly #checkpoint: CheckpointKeeper;
@@ -65,6 +67,7 @@ export class DiskRaftStore implements RaftStore {
     this.space = new Space(options.clock, options.logger);
     this.#arriving = new ArrivingFiles(options.disk, options.directory);
     this.#pace = new SnapshotPace(options.clock);
+    this.checkpointPace = new CheckpointPace(options.clock, options.earlyCheckpoints);
     this.#entries = new EntryReader(options.disk.crc);
     this.#checkpoint = new CheckpointKeeper({
       ...options,
@@ -100,7 +103,9 @@ export class DiskRaftStore implements RaftStore {
     const { disk, directory, clock } = this.#options;
     await carryOut(disk, directory, found.repairs, nanosecondsOf(clock));
     if (found.fromCheckpoint) {
-      const { index } = found.snapshot ?? {};
+      const { index = 0 } = found.snapshot ?? {};
+      const behind = found.log.kept.entries.filter((entry) => entry.index > index);
+      this.checkpointPace.startsWith(this.#checkpoint.sizeBytes, behind);
       this.#options.logger.info({ index }, 'the databases come from the checkpoint');
     } else {
       await this.#checkpoint.drop();
@@ -169,7 +174,9 @@ export class DiskRaftStore implements RaftStore {
   async writeSnapshot(snapshot: Snapshot): Promise<number> {
     const { data, meta } = snapshot;
     const isWhole = !this.#checkpoint.takes(data) || (await this.#isWholeDue(snapshot));
-    const changedBytes = await this.#orFail(this.#checkpoint.follow(snapshot));
+    const changedBytes = await this.checkpointPace.around(data.sizeBytes, () =>
+      this.#orFail(this.#checkpoint.follow(snapshot)),
+    );
     if (changedBytes === undefined) {
       await this.#writeWhole(snapshot);
       return data.sizeBytes;
@@ -231,6 +238,7 @@ export class DiskRaftStore implements RaftStore {
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
+    this.checkpointPace.close();
     this.space.giveUp();
     try {
       await this.#queue.between(() => this.#log.close());
@@ -308,6 +316,7 @@ export class DiskRaftStore implements RaftStore {
     if (snapshot) await this.#install(snapshot);
     if (truncateFrom !== undefined) await this.#log.truncate(truncateFrom);
     this.#pace.logGets(entries);
+    this.checkpointPace.logGets(entries);
     if (entries.length > 0) await this.#log.append(entries);
   }
 

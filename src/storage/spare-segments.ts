@@ -3,6 +3,9 @@ import type { Disk, LogFile } from './disk.ts';
 import { openSegmentName } from './file-names.ts';
 import type { Space } from './space.ts';
 
+/** The size of the first segment after a start. */
+const firstBytes = 1024 * 1024;
+
 /** An open segment that holds only zeros. The file and its name are durable. */
 export interface SpareSegment {
   readonly path: string;
@@ -50,9 +53,9 @@ export class SpareSegments {
     this.#target = target;
   }
 
-  /** Begins to create the first segment. Then the first entries do not wait for it. */
+  /** Begins to create the first segment. It is short, so the first entries hardly wait for it. */
   prepare(): void {
-    this.#making ??= this.#make();
+    this.#making ??= this.#make(Math.min(this.#sizeBytes, firstBytes));
     this.#making.catch((error: unknown) => {
       if (!this.#closed) this.#failed(error);
     });
@@ -90,23 +93,23 @@ export class SpareSegments {
     );
   }
 
-  async #make(): Promise<void> {
+  async #make(sizeBytes = this.#sizeBytes): Promise<void> {
     try {
       this.#counter += 1;
       const name = openSegmentName(this.#counter);
-      this.#ready.push(await this.#space.patiently(() => this.#zeroed(name)));
+      this.#ready.push(await this.#space.patiently(() => this.#zeroed(name, sizeBytes)));
     } finally {
       this.#making = undefined;
     }
   }
 
   /** Creates a segment under a temporary name, so that a crash never leaves an open segment that is too short. */
-  async #zeroed(name: string): Promise<SpareSegment> {
+  async #zeroed(name: string, sizeBytes: number): Promise<SpareSegment> {
     const temporary = join(this.#directory, `tmp-${name}`);
     const path = join(this.#directory, name);
-    const made = await this.#disk.createLog?.(this.#directory, name, this.#sizeBytes);
-    if (made !== undefined) return { path, sizeBytes: this.#sizeBytes, file: made };
-    await this.#writeZeros(temporary);
+    const made = await this.#disk.createLog?.(this.#directory, name, sizeBytes);
+    if (made !== undefined) return { path, sizeBytes, file: made };
+    await this.#writeZeros(temporary, sizeBytes);
     try {
       await this.#disk.rename(temporary, path);
     } catch (error) {
@@ -114,14 +117,14 @@ export class SpareSegments {
       throw error;
     }
     await this.#disk.syncDirectory(this.#directory);
-    return { path, sizeBytes: this.#sizeBytes, file: await this.#disk.openLog(path) };
+    return { path, sizeBytes, file: await this.#disk.openLog(path) };
   }
 
-  async #writeZeros(path: string): Promise<void> {
+  async #writeZeros(path: string, sizeBytes: number): Promise<void> {
     const file = await this.#disk.create(path);
     try {
-      for (let offset = 0; offset < this.#sizeBytes; offset += zeros.length) {
-        await file.write(zeros.subarray(0, this.#sizeBytes - offset), offset);
+      for (let offset = 0; offset < sizeBytes; offset += zeros.length) {
+        await file.write(zeros.subarray(0, sizeBytes - offset), offset);
       }
       await file.sync();
     } catch (error) {

@@ -1,5 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
+import type { EarlyCheckpoints } from './checkpoint/checkpoint-pace.ts';
 import type { Disk } from './disk.ts';
 
 /** The parts and the settings of a `DiskRaftStore`. */
@@ -30,6 +31,8 @@ export interface DiskRaftStoreOptions {
   readonly pagesStay?: boolean | undefined;
   /** Databases of this size or more have checkpoints. */
   readonly checkpointFromBytes?: number | undefined;
+  /** Undefined: the store never asks for a checkpoint. */
+  readonly earlyCheckpoints?: EarlyCheckpoints | undefined;
   /** Databases of this size or more may not fit into the memory: they are restored from a checkpoint, and not from a snapshot. */
   readonly filedFromBytes?: number | undefined;
 }

@@ -16,14 +16,9 @@ import {
   type OpenSegment,
   openSegments,
 } from './segment-names.ts';
-import {
-  type Batch,
-  isUnwritten,
-  type SegmentEnd,
-  type SegmentScan,
-  scanSegment,
-} from './segment-reader.ts';
+import { type Batch, type SegmentEnd, type SegmentScan, scanSegment } from './segment-reader.ts';
 import type { SegmentReport, SegmentSurvey, SegmentSurveyOptions } from './segment-survey.ts';
+import { findUnwritten, type Unwritten } from './unwritten-segments.ts';
 
 /** Reads and checks every segment, and finds out which of them form the log. Changes nothing. */
 export async function surveySegments(options: SegmentSurveyOptions): Promise<SegmentSurvey> {
@@ -49,6 +44,7 @@ class LogSurvey implements SegmentSurvey {
   /** Closed segments that end before this entry are not read. */
   #needed = 0 as Index;
   #heads: HeadsAhead | undefined;
+  #unwritten: Promise<Unwritten> = Promise.resolve(new Map());
 
   constructor(options: SegmentSurveyOptions) {
     this.#options = options;
@@ -60,6 +56,10 @@ class LogSurvey implements SegmentSurvey {
   async run(): Promise<void> {
     const open = openSegments(this.#options.names);
     const run = this.#contiguousRun(closedSegments(this.#options.names));
+    // The spare segments are not in the cache of the operating system. The disk reads them beside the others.
+    this.#unwritten = findUnwritten(this.#options, open);
+    // Who waits for the result gets the error.
+    this.#unwritten.catch(() => {});
     const { checkpoint, directory, disk, keepBytes = Number.POSITIVE_INFINITY } = this.#options;
     if (checkpoint !== undefined) {
       const needed = { checkpoint: checkpoint.index, keepFrom: this.#options.keepFrom, keepBytes };
@@ -70,6 +70,7 @@ class LogSurvey implements SegmentSurvey {
     if ((await this.#readRun(run, open)) && (await this.#readOpen(open))) {
       this.#checkContradiction();
     }
+    await this.#unwritten;
     if (checkpoint === undefined) await this.#reportOthers();
   }
 
@@ -165,8 +166,15 @@ class LogSurvey implements SegmentSurvey {
 
   /** Reads the open segments: they continue the log in the order of their numbers. False when that is not possible. */
   async #readOpen(open: readonly OpenSegment[]): Promise<boolean> {
+    const unwritten = await this.#unwritten;
     for (const [at, { name }] of open.entries()) {
       const path = this.#path(name);
+      const empty = unwritten.get(name);
+      if (empty !== undefined) {
+        this.segments.push(empty);
+        this.repairs.push({ kind: 'remove', path });
+        continue;
+      }
       const first = this.next;
       const scan = await this.#scan(name, 'open', first);
       const segment = { first, last: (first + scan.entries - 1) as Index };
@@ -248,16 +256,8 @@ class LogSurvey implements SegmentSurvey {
 
   /** The open segments that hold more than zeros. */
   async #written(open: readonly OpenSegment[]): Promise<OpenSegment[]> {
-    const written: OpenSegment[] = [];
-    for (const segment of open) {
-      const file = await this.#options.disk.openForReading(this.#path(segment.name));
-      try {
-        if (!(await isUnwritten(file))) written.push(segment);
-      } finally {
-        await file.close();
-      }
-    }
-    return written;
+    const unwritten = await this.#unwritten;
+    return open.filter(({ name }) => !unwritten.has(name));
   }
 
   /**

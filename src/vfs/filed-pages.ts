@@ -139,6 +139,14 @@ export class FiledPages {
     this.#count += count;
   }
 
+  /** Finds the slot of each block, with pauses. Otherwise `follow` does it at once, and with millions of pages clients notice that. */
+  async listInSteps(pause: () => Promise<void>): Promise<void> {
+    while (this.#unlisted.length > 0) {
+      this.#listSome();
+      await pause();
+    }
+  }
+
   #listAll(): void {
     while (this.#unlisted.length > 0) this.#listSome();
   }
@@ -228,10 +236,7 @@ export class FiledPages {
 
   /** Reads absent pages in the order of the file, until none is absent, `hasRoom` returns false, or the file is closed. */
   async readAhead(hasRoom: () => boolean, pause: () => Promise<void>): Promise<void> {
-    while (this.#unlisted.length > 0) {
-      this.#listSome();
-      await pause();
-    }
+    await this.listInSteps(pause);
     const buffer = Buffer.alloc(longestRun * pageBytes);
     for (let next = this.#absentFrom(1); next > 0; next = this.#absentFrom(next)) {
       if (this.#closed || !hasRoom()) return;
@@ -243,16 +248,23 @@ export class FiledPages {
   /** Nothing is read from the file any more. Absent pages are lost, the others are only in memory. */
   close(): void {
     if (this.#closed) return;
-    this.#closed = true;
     this.#listAll();
-    const { table, words } = this.#slots;
+    const { table } = this.#slots;
     for (const slot of this.#slotAt) {
       if (slot !== 0) table.setBlock(slot, table.frameOf(slot) === 0 ? -1 : 0, 0);
     }
-    Atomics.store(words, fileWord.lost, 1);
+    this.#count = 0;
+    this.closeAtEnd();
+  }
+
+  /** The same when the server ends. The slots keep their places: changing millions of them would take more than a second. */
+  closeAtEnd(): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#unlisted = [];
+    Atomics.store(this.#slots.words, fileWord.lost, 1);
     this.#file.close().catch(() => {});
     for (const { release } of this.#held.splice(0)) release();
-    this.#count = 0;
   }
 
   /** The block of a slot does not count any more. */

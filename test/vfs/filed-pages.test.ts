@@ -80,7 +80,8 @@ t.test('a page is read when it is used for the first time, or in the background'
 t.test('the page of a slot that was given back is not read', async (t) => {
   const { filed, first, memory, reads } = filedPages(20_000);
   const reading = filed.readAhead(always, () => setImmediate());
-  // The first part is being read.
+  // The first part is being read after this.
+  await Promise.resolve();
   for (let at = 0; at < 20_000; at++) if (at % 3 !== 2) memory.give(first + at);
   t.equal(memory.reservedBytes, 0);
   const slot = memory.take();

@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { EarlyCheckpoints } from '../../storage/checkpoint/checkpoint-pace.ts';
 import { type DiskBackend, openDisk } from '../../storage/open-disk.ts';
 import { DiskRaftStore } from '../../storage/raft-store.ts';
 
@@ -21,6 +22,7 @@ export interface RaftStorageOptions {
   /** See `DiskRaftStoreOptions`. */
   readonly logMemoryBytes?: number;
   readonly pagesStay?: boolean;
+  readonly earlyCheckpoints?: EarlyCheckpoints;
   /** Whether damaged segments are moved aside. Otherwise the server refuses to start. */
   readonly autoRecovery: boolean;
 }
@@ -48,5 +50,6 @@ export function openRaftStore(
     expectsEntries: options.expectsEntries === true,
     logMemoryBytes: options.logMemoryBytes,
     pagesStay: options.pagesStay,
+    earlyCheckpoints: options.earlyCheckpoints,
   });
 }

@@ -98,7 +98,7 @@ export const settings = {
     fallback: 128 * 1024 ** 2,
     group: 'storage',
     doc: 'Size of the log, in bytes, after which the server writes a snapshot',
-    note: 'The server writes one earlier when it reaches --snapshot-threshold. After a snapshot at most this much of the older log stays. With databases of more than 64 MiB, more of it stays on the disk: up to the size of the databases.',
+    note: 'The server writes one earlier when it reaches --snapshot-threshold. After a snapshot at most this much of the older log stays. With databases of more than 64 MiB, more of it stays on the disk: up to the size of the databases. Databases of eight times this size get a checkpoint after 1/32 of it, so that a start is short.',
   }),
   autoRecovery: setting({
     kind: flag,

@@ -227,6 +227,8 @@ export class RaftThread {
     await new Promise<void>((resolve, reject) => {
       this.#started = { resolve, reject };
       this.#channel.post({ type: 'start' });
+      // The caller compiles SQLite next, which keeps this thread busy.
+      this.#channel.flush();
     });
     if (await this.#descriptors.works()) return;
     this.#descriptors.close();

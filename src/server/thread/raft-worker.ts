@@ -96,6 +96,7 @@ class RaftWorker {
           ...(tls === undefined ? {} : { dial: tls.dial, questions: tls.questions }),
         }),
     );
+    store.checkpointPace.onDue = () => this.#end.node.driver.wantSnapshot();
     this.#relay = new RelayReceiver((message) => channel.post({ type: 'relay', message }));
     this.#descriptors = new DescriptorReceiver(data.handover, {
       probed: () => channel.post({ type: 'probed' }),

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import { nextTurn } from '../../base/next-turn.ts';
 import type { FiledChanges } from '../../protocol/held-file.ts';
 import { tablePages } from './format.ts';
 import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts';
@@ -18,24 +19,44 @@ export async function changedPlaces(
   const databases: FiledChanges['databases'][number][] = [];
   const replaced: number[] = [];
   let compared = 0;
+  const isTurnOver = (): boolean => ++compared % tablesPerTurn === 0;
   for (const [name, { tables }] of after.databases) {
     const old = before?.databases.get(name)?.tables ?? [];
-    const changed = tables.filter((table, at) => table !== old[at]).length;
-    const pages = new Uint32Array(new SharedArrayBuffer(12 * tablePages * changed));
+    const changed = Array.from(tables.keys()).filter((at) => tables[at] !== old[at]);
+    // Most tables have one changed page. Room for all their pages would make V8 collect garbage at each checkpoint.
+    let count = 0;
+    for (const at of changed) {
+      count += countChanged(tables[at] as Table, old[at]);
+      if (isTurnOver()) await nextTurn(clock);
+    }
+    const pages = new Uint32Array(new SharedArrayBuffer(12 * count));
     let length = 0;
-    for (const [at, table] of tables.entries()) {
-      if (table === old[at]) continue;
-      length = comparePages(table, old[at], at * tablePages, { pages, length, replaced });
-      if (++compared % tablesPerTurn === 0) await new Promise<void>((next) => clock.nextTurn(next));
+    for (const at of changed) {
+      length = comparePages(tables[at] as Table, old[at], at * tablePages, {
+        pages,
+        length,
+        replaced,
+      });
+      if (isTurnOver()) await nextTurn(clock);
     }
     for (const { entries } of old.slice(tables.length)) replaced.push(...pagesOf(entries));
-    if (length > 0) databases.push({ name, pages: pages.subarray(0, length) });
+    if (length > 0) databases.push({ name, pages });
   }
   for (const [name, database] of before?.databases ?? []) {
     if (after.databases.has(name)) continue;
     for (const block of blocksOf(database)) replaced.push(block);
   }
   return { databases, replaced: Uint32Array.from(replaced) };
+}
+
+/** How many pages of a table have a new place. */
+function countChanged({ entries }: Table, old: Table | undefined): number {
+  const oldEntries = old?.entries;
+  let count = 0;
+  for (let at = 0; at < entries.length; at += 2) {
+    if (entries[at] !== 0 && entries[at] !== oldEntries?.[at]) count++;
+  }
+  return count;
 }
 
 interface Found {
@@ -51,10 +72,11 @@ function comparePages(
   pagesBefore: number,
   { length, pages, replaced }: Found,
 ): number {
+  const oldEntries = old?.entries;
   let end = length;
   for (let at = 0; at < entries.length; at += 2) {
     const block = entries[at] ?? 0;
-    const oldBlock = old?.entries[at] ?? 0;
+    const oldBlock = oldEntries?.[at] ?? 0;
     if (block === oldBlock) continue;
     if (oldBlock !== 0) replaced.push(oldBlock);
     if (block === 0) continue;

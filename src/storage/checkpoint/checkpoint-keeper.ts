@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { nextTurn } from '../../base/next-turn.ts';
+import { snapshotBytes } from '../../protocol/snapshot-content.ts';
 import type { ChangesSince, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import type { Disk } from '../disk.ts';
 import { DiskFullError, StorageError } from '../errors.ts';
@@ -99,6 +100,11 @@ export class CheckpointKeeper {
   /** The last entry of the newest checkpoint. Undefined: there is none. */
   get meta(): SnapshotMeta | undefined {
     return this.#file?.meta;
+  }
+
+  /** The size of the databases in the newest checkpoint. */
+  get sizeBytes(): number {
+    return snapshotBytes([...(this.#file?.generation.databases.values() ?? [])]);
   }
 
   /** Reads the newest checkpoint, if it ends with this entry. */

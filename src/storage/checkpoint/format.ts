@@ -110,11 +110,10 @@ export function encodeDirectory({ meta, databases }: Directory): Buffer {
   head.writeBigUInt64LE(BigInt(meta?.term ?? 0), 8);
   head.writeBigUInt64LE(BigInt(meta?.configurationIndex ?? 0), 16);
   head.writeUInt32LE(configuration.length, 24);
-  const parts = [head, configuration, numbers(databases.length)];
+  const parts = [head, configuration, number(databases.length)];
   for (const { name, pageCount, tables } of databases) {
     const bytes = Buffer.from(name, 'latin1');
-    const places = tables.flatMap(({ block, checksum }) => [block, checksum]);
-    parts.push(numbers(bytes.length), bytes, numbers(pageCount, ...places));
+    parts.push(number(bytes.length), bytes, number(pageCount), encodePlaces(tables));
   }
   return Buffer.concat(parts);
 }
@@ -156,8 +155,20 @@ export function tablesFor(pageCount: number): number {
   return Math.ceil(pageCount / tablePages);
 }
 
-function numbers(...values: readonly number[]): Buffer {
-  const bytes = Buffer.alloc(4 * values.length);
-  for (const [i, value] of values.entries()) bytes.writeUInt32LE(value, 4 * i);
+function number(value: number): Buffer {
+  const bytes = Buffer.alloc(4);
+  bytes.writeUInt32LE(value);
+  return bytes;
+}
+
+/** Each checkpoint writes the places of all tables: 512 for each GiB. */
+function encodePlaces(places: readonly Place[]): Buffer {
+  const bytes = Buffer.alloc(8 * places.length);
+  let at = 0;
+  for (const { block, checksum } of places) {
+    bytes.writeUInt32LE(block, at);
+    bytes.writeUInt32LE(checksum, at + 4);
+    at += 8;
+  }
   return bytes;
 }

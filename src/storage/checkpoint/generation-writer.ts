@@ -167,8 +167,8 @@ export class GenerationWriter {
   }
 
   async #table(entries: TableEntries): Promise<Table> {
-    const bytes = Buffer.alloc(checkpointBlockBytes);
-    for (let i = 0; i < entries.length; i++) bytes.writeUInt32LE(entries[i] ?? 0, 4 * i);
+    // Like SQLite in WebAssembly, this needs a machine with little-endian numbers.
+    const bytes = new Uint8Array(entries.buffer, entries.byteOffset, entries.byteLength);
     return { entries, checksum: this.#checksum(bytes), block: await this.#put(bytes) };
   }
 

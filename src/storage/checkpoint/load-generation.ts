@@ -3,6 +3,7 @@ import type { SnapshotMeta } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk.ts';
 import { StorageError } from '../errors.ts';
 import { rejoin } from '../findings.ts';
+import { readParts } from '../read-parts.ts';
 import type { Blocks } from './blocks.ts';
 import {
   checkpointBlockBytes,
@@ -14,6 +15,7 @@ import {
   type Place,
   type RootRecord,
   rootBlocks,
+  type TableEntries,
   tablePages,
 } from './format.ts';
 import type { Generation, StoredDatabase, Table } from './generation.ts';
@@ -97,56 +99,87 @@ async function readDirectory(from: LoadedFrom, root: RootRecord): Promise<Direct
   }
 }
 
+/** A table in the memory that has all tables of its database. `entries` is made at its first use: thousands of them would slow down a start. */
+class LoadedTable implements Table {
+  readonly block: number;
+  readonly checksum: number;
+  readonly #memory: SharedArrayBuffer;
+  readonly #offset: number;
+  #entries: TableEntries | undefined;
+
+  constructor({ block, checksum }: Place, memory: SharedArrayBuffer, offset: number) {
+    this.block = block;
+    this.checksum = checksum;
+    this.#memory = memory;
+    this.#offset = offset;
+  }
+
+  get entries(): TableEntries {
+    this.#entries ??= new Uint32Array(this.#memory, this.#offset, 2 * tablePages);
+    return this.#entries;
+  }
+
+  get bytes(): Uint8Array {
+    return new Uint8Array(this.#memory, this.#offset, checkpointBlockBytes);
+  }
+}
+
 async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<StoredDatabase> {
   const { name, pageCount } = entry;
-  const wordsPerTable = 2 * tablePages;
   // Like SQLite in WebAssembly, this needs a machine with little-endian numbers.
-  const places = new Uint32Array(new SharedArrayBuffer(entry.tables.length * checkpointBlockBytes));
+  const memory = new SharedArrayBuffer(entry.tables.length * checkpointBlockBytes);
   const tables = entry.tables.map(
-    ({ block, checksum }, at): Table => ({
-      block,
-      checksum,
-      entries: places.subarray(at * wordsPerTable, (at + 1) * wordsPerTable),
-    }),
+    (place, at) => new LoadedTable(place, memory, at * checkpointBlockBytes),
   );
   const runs = runsOf(tables);
+  // What lies between the tables of a run goes here, and nobody looks at it.
+  const gap = Buffer.allocUnsafeSlow(longestGap * checkpointBlockBytes);
   const readers = Array.from({ length: Math.min(readsAtOnce, runs.length) }, async () => {
-    // The first use of new memory takes longer than reading into it.
-    const buffer = Buffer.allocUnsafeSlow(longestRun * checkpointBlockBytes);
-    for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, buffer);
+    for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, gap);
   });
   await Promise.all(readers);
-  return { name, pageCount, tables, places };
+  return { name, pageCount, tables, places: new Uint32Array(memory) };
 }
 
 /** Tables that are read together, in the order of the file. */
-function runsOf(tables: readonly Table[]): Table[][] {
-  const runs: Table[][] = [];
-  let run: Table[] = [];
+function runsOf(tables: readonly LoadedTable[]): LoadedTable[][] {
+  const runs: LoadedTable[][] = [];
+  let run: LoadedTable[] = [];
+  let first = 0;
+  let next = 0;
   for (const table of tables.toSorted((a, b) => a.block - b.block)) {
-    const [first = table] = run;
-    const gap = table.block - (run.at(-1) ?? table).block - 1;
-    if (gap > longestGap || table.block - first.block >= longestRun) {
-      runs.push(run);
+    const { block } = table;
+    const isNear = block >= next && block - next <= longestGap && block - first < longestRun;
+    if (run.length === 0 || !isNear) {
       run = [];
+      runs.push(run);
+      first = block;
     }
     run.push(table);
+    next = block + 1;
   }
-  if (run.length > 0) runs.push(run);
   return runs;
 }
 
-async function readRun(from: LoadedFrom, run: readonly Table[], buffer: Buffer): Promise<void> {
+/** The kernel writes each table to its place. So the first use of this memory, which is slow, happens on the threads that read. */
+async function readRun(from: LoadedFrom, run: readonly LoadedTable[], gap: Buffer): Promise<void> {
   const first = run[0]?.block ?? 0;
-  const bytes = buffer.subarray(0, ((run.at(-1)?.block ?? 0) + 1 - first) * checkpointBlockBytes);
-  const read = await from.file.read(bytes, first * checkpointBlockBytes);
-  for (const { block, checksum, entries } of run) {
-    const at = (block - first) * checkpointBlockBytes;
-    const table = bytes.subarray(at, at + checkpointBlockBytes);
-    if (at + checkpointBlockBytes > read || from.checksum(table) !== checksum) {
-      throw damaged(from, block * checkpointBlockBytes, 'the checksum is wrong');
-    }
-    entries.set(new Uint32Array(table.buffer, at, entries.length));
+  const contents: Uint8Array[] = [];
+  const targets: Uint8Array[] = [];
+  let next = first;
+  for (const { block, bytes } of run) {
+    if (block > next) targets.push(gap.subarray(0, (block - next) * checkpointBlockBytes));
+    contents.push(bytes);
+    targets.push(bytes);
+    next = block + 1;
+  }
+  const readBytes = await readParts(from.file, targets, first * checkpointBlockBytes);
+  const end = first + readBytes / checkpointBlockBytes;
+  const wrong = run.find(
+    ({ block, checksum }, at) => block + 1 > end || from.checksum(contents[at] ?? gap) !== checksum,
+  );
+  if (wrong !== undefined) {
+    throw damaged(from, wrong.block * checkpointBlockBytes, 'the checksum is wrong');
   }
 }
 

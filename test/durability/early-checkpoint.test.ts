@@ -1,0 +1,51 @@
+import { join } from 'node:path';
+import t from 'tap';
+import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
+import { NodeDisk } from '../../src/storage/node-disk.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { lastingPort } from '../support/ports.ts';
+import { SqlConnection } from '../support/sql-connection.ts';
+import { until } from '../support/until.ts';
+import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
+
+t.setTimeout(180_000);
+
+/** The last entry in the checkpoint. 0: the server was just writing the file. */
+async function checkpointIndex(directory: string): Promise<number> {
+  const file = await CheckpointFile.open(new NodeDisk(), join(directory, 'checkpoint')).catch(
+    () => undefined,
+  );
+  await file?.close();
+  return file?.meta?.index ?? 0;
+}
+
+t.test('a large database gets a checkpoint long before the log has --max-log-size', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const port = await lastingPort();
+  let server = await startDaemon({ directory, port, flags });
+  t.teardown(() => server.kill());
+  let connection = await SqlConnection.open(port, 'early');
+  await fillUntilCheckpoint(connection, directory);
+  connection.close();
+  await server.stop();
+
+  server = await startDaemon({ directory, port, flags: ['--max-log-size', '8MiB'] });
+  connection = await SqlConnection.open(port, 'early');
+  // The first checkpoints may be for the log that the start has found.
+  for (let round = 0; round < 4; round++) {
+    const before = await checkpointIndex(directory);
+    await connection.exec('UPDATE t SET a = randomblob(3900) WHERE id <= 100');
+    await until(
+      async () => (await checkpointIndex(directory)) > before,
+      () => `no checkpoint after entry ${before}`,
+    );
+  }
+  const expected = await connection.query(fingerprint);
+  connection.close();
+  await server.kill();
+
+  server = await startDaemon({ directory, port });
+  connection = await SqlConnection.open(port, 'early');
+  t.same(await connection.query(fingerprint), expected);
+  connection.close();
+});

@@ -1,0 +1,86 @@
+import t from 'tap';
+import type { Entry } from '../../src/raft/types.ts';
+import { CheckpointPace } from '../../src/storage/checkpoint/checkpoint-pace.ts';
+import { VirtualClock } from '../sim/virtual-clock.ts';
+import { entry } from './store-support.ts';
+
+const dueBytes = 1000;
+const large = 1_000_000;
+const ofSize = (bytes: number): Entry[] => [entry(1, 1, bytes)];
+
+/** A pace, and the times at which it has asked for a checkpoint. */
+function watched() {
+  const clock = new VirtualClock();
+  const pace = new CheckpointPace(clock, { logBytes: dueBytes, dataBytes: large });
+  const asked: number[] = [];
+  pace.onDue = () => asked.push(clock.now());
+  const pass = (ms: number): void => {
+    const end = clock.now() + ms;
+    clock.after(ms, () => {});
+    while (clock.runNext(end));
+  };
+  return { asked, pace, pass };
+}
+
+t.test('a server asks once for a checkpoint when its log has grown enough', (t) => {
+  const { asked, pace, pass } = watched();
+  pace.startsWith(large, ofSize(600));
+  pass(5000);
+  pace.logGets(ofSize(399));
+  t.strictSame(asked, []);
+  pace.logGets(ofSize(1));
+  pace.logGets(ofSize(dueBytes));
+  t.strictSame(asked, [5000]);
+  t.end();
+});
+
+t.test('a start with a long log goes first', (t) => {
+  const { asked, pace, pass } = watched();
+  pace.startsWith(large, ofSize(dueBytes));
+  pass(5000);
+  t.strictSame(asked, [1000]);
+  t.end();
+});
+
+t.test('the pause after a checkpoint is twice as long as the checkpoint', async (t) => {
+  const { asked, pace, pass } = watched();
+  await pace.around(large, async () => {
+    pace.logGets(ofSize(dueBytes));
+    pass(3000);
+    return 1;
+  });
+  pass(60_000);
+  t.strictSame(asked, [9000], 'also when nothing is written any more');
+});
+
+t.test('a server without a checkpoint asks for none', async (t) => {
+  const { asked, pace, pass } = watched();
+  pace.logGets(ofSize(dueBytes));
+  pass(5000);
+  pace.startsWith(large, []);
+  await pace.around(large, async () => undefined);
+  pace.logGets(ofSize(dueBytes));
+  pass(5000);
+  t.strictSame(asked, []);
+});
+
+t.test('small databases get no early checkpoints', async (t) => {
+  const { asked, pace, pass } = watched();
+  pace.startsWith(large - 1, ofSize(dueBytes));
+  pass(5000);
+  await pace.around(large - 1, async () => 1);
+  pace.logGets(ofSize(dueBytes));
+  pass(5000);
+  t.strictSame(asked, []);
+});
+
+t.test('a closed store leaves no timer', async (t) => {
+  const { asked, pace, pass } = watched();
+  await pace.around(large, async () => {
+    pace.close();
+    pace.logGets(ofSize(dueBytes));
+    return 1;
+  });
+  pass(5000);
+  t.strictSame(asked, []);
+});

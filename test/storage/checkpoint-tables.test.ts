@@ -1,0 +1,84 @@
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
+import {
+  checkpointBlockBytes,
+  decodeDirectory,
+  encodeDirectory,
+  tablePages,
+} from '../../src/storage/checkpoint/format.ts';
+import type { Table } from '../../src/storage/checkpoint/generation.ts';
+import { StorageError } from '../../src/storage/errors.ts';
+import { NodeDisk } from '../../src/storage/node-disk.ts';
+import { readParts } from '../../src/storage/read-parts.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { metaAt } from './store-support.ts';
+
+const disk = new NodeDisk();
+const tableCount = 300;
+
+/** Writes a file whose tables are out of order, with short and long gaps between them. Returns the tables. */
+async function writeScattered(path: string): Promise<readonly Table[]> {
+  await CheckpointFile.create(disk, path, `${path}-new`);
+  const file = await CheckpointFile.open(disk, path);
+  const pageCount = tableCount * tablePages;
+  for (let round = 1; round <= 6; round++) {
+    const changed = Array.from({ length: 9 * round }, (_, i) => ({
+      number: ((i * 37 + round) % tableCount) * tablePages + round,
+      content: Buffer.alloc(checkpointBlockBytes, round),
+    }));
+    await file.write(metaAt(round, 1), [{ name: 'a', pageCount, isNew: round === 1, changed }]);
+  }
+  await file.close();
+  return file.generation.databases.get('a')?.tables ?? [];
+}
+
+const described = (tables: readonly Table[]): string[] =>
+  tables.map(({ block, checksum, entries }) => `${block} ${checksum} ${entries.join()}`);
+
+t.test('a start reads each table of a real file to its place', async (t) => {
+  const path = join(await temporaryDirectory(t), 'checkpoint');
+  const written = await writeScattered(path);
+  const file = await CheckpointFile.open(disk, path);
+  await file.close();
+  const read = described(file.generation.databases.get('a')?.tables ?? []);
+  t.equal(read.length, tableCount);
+  t.equal(
+    described(written).findIndex((table, at) => table !== read[at]),
+    -1,
+  );
+
+  const { block = 0 } = written[123] ?? {};
+  const handle = await open(path, 'r+');
+  await handle.write(Buffer.from([1]), 0, 1, (block + 1) * checkpointBlockBytes - 1);
+  await handle.close();
+  const refusal = await CheckpointFile.open(disk, path).catch((error: unknown) => error);
+  t.ok(refusal instanceof StorageError, 'a damaged table is refused');
+  t.match(refusal, { offset: block * checkpointBlockBytes });
+});
+
+t.test('a read of several parts goes on where the kernel has stopped early', async (t) => {
+  const content = Buffer.from('abcdefg');
+  const file = {
+    sizeBytes: content.length,
+    read: async (target: Uint8Array, offset: number) => content.copy(target, 0, offset),
+    readNow: () => 0,
+    readTogether: async () => 1,
+    close: async () => {},
+  };
+  const targets = [Buffer.alloc(2), Buffer.alloc(3), Buffer.alloc(3, '.')];
+  t.equal(await readParts(file, targets, 1), 6);
+  t.strictSame(targets.map(String), ['bc', 'def', 'g..']);
+});
+
+t.test('the directory holds a database of a terabyte', (t) => {
+  const pageCount = 2 ** 40 / checkpointBlockBytes;
+  const tables = Array.from({ length: pageCount / tablePages }, (_, i) => ({
+    block: i,
+    checksum: 7,
+  }));
+  const bytes = encodeDirectory({ meta: undefined, databases: [{ name: 'a', pageCount, tables }] });
+  t.strictSame(decodeDirectory(bytes).databases[0]?.tables.at(-1), tables.at(-1));
+  t.end();
+});
