@@ -30,7 +30,11 @@ t.test('writes go on when the bucket fails', { skip: versitygw.missing ?? false 
       async () => ((await archive())?.ageMs ?? 0) > 2000,
       () => `the archive gets older when the bucket is ${mood}`,
     );
-    if (mood !== 'slow') t.match((await archive())?.problem, /bucket/);
+    // A request is repeated for a while before it counts as failed.
+    await until(
+      async () => mood === 'slow' || /bucket/.test((await archive())?.problem ?? ''),
+      () => `the status names the bucket when it is ${mood}`,
+    );
     await load.more(50);
     server.mood = 'works';
     await untilFresh();

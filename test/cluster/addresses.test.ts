@@ -102,7 +102,7 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
       advice = overview?.advice ?? [];
       return advice[0] === `this server waits for its cluster: ${because}`;
     },
-    () => `the copy says why it waits, not ${advice}`,
+    () => `the copy says why it waits, not ${advice}\n${copy.server.log()}`,
   );
   t.strictSame((await untilThreeVoters(servers)).members, before.members);
 });

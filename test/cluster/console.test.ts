@@ -123,6 +123,9 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     await goTo(page, 'server');
     const field = page.getByRole('textbox', { name: 'slow-statement' });
     await field.fill('250');
+    // The page is drawn again each second.
+    await page.waitForTimeout(2500);
+    t.equal(await field.inputValue(), '250', 'what is typed stays');
     await field.press('Tab');
     await page
       .getByRole('cell', { name: /slow-statement was changed|a setting was changed/ })

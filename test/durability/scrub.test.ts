@@ -13,7 +13,7 @@ import { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 
-t.setTimeout(240_000);
+t.setTimeout(360_000);
 
 async function damagesIn(directory: string): Promise<string[]> {
   const found: string[] = [];
@@ -73,6 +73,8 @@ t.test('a server finds what its disk has damaged, and repairs it while it runs',
       return left.length === 0;
     },
     () => `everything is repaired, but not ${left.join(', ')}\n${damaged.process.log()}`,
+    // The scrub has the lowest priority: beside other tests one round took 40 seconds.
+    3,
   );
   const { scrub } = await cluster.status(damaged);
   // The new snapshot may remove the damaged segment of the log before somebody looks at it.

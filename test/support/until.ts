@@ -1,13 +1,12 @@
-const DEADLINE_MS = 60_000;
-
-/** Waits until `condition` is true. @throws Error after a minute, with the text of `what` */
+/** Waits until `condition` is true. @throws Error after `minutes`, with the text of `what` */
 export async function until(
   condition: () => boolean | Promise<boolean>,
   what: () => string,
+  minutes = 1,
 ): Promise<void> {
-  const end = performance.now() + DEADLINE_MS;
+  const end = performance.now() + minutes * 60_000;
   while (!(await condition())) {
-    if (performance.now() > end) throw new Error(`did not happen in a minute: ${what()}`);
+    if (performance.now() > end) throw new Error(`did not happen in ${minutes} min: ${what()}`);
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }

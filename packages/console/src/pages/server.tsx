@@ -114,7 +114,14 @@ function Edit({
   };
   return (
     <>
-      <input value={value} aria-label={keyOf(name)} size={10} onChange={change} />
+      {/* With `value` each new drawing of the page would erase what is being typed. */}
+      <input
+        key={value}
+        defaultValue={value}
+        aria-label={keyOf(name)}
+        size={10}
+        onChange={change}
+      />
       {problem && <Notice tone="bad">{problem}</Notice>}
     </>
   );
