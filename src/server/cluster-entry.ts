@@ -126,7 +126,7 @@ export class ClusterEntry {
     this.#founding = await directory.founding();
     if (this.#founding !== undefined) raft.useCluster(this.#founding.cluster);
     this.loaded = raft.begin();
-    // Who waits for it gets the error.
+    // The caller that waits for `loaded` gets the error.
     this.loaded.catch(() => {});
   }
 

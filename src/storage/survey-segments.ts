@@ -58,7 +58,7 @@ class LogSurvey implements SegmentSurvey {
     const run = this.#contiguousRun(closedSegments(this.#options.names));
     // The spare segments are not in the cache of the operating system. The disk reads them beside the others.
     this.#unwritten = findUnwritten(this.#options, open);
-    // Who waits for the result gets the error.
+    // The step that waits for `#unwritten` gets the error.
     this.#unwritten.catch(() => {});
     const { checkpoint, directory, disk, keepBytes = Number.POSITIVE_INFINITY } = this.#options;
     if (checkpoint !== undefined) {

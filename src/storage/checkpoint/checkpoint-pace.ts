@@ -26,7 +26,7 @@ export class CheckpointPace {
   onDue: () => void = () => {};
   readonly #clock: Clock;
   readonly #from: EarlyCheckpoints;
-  /** What the log has got since the last checkpoint began. */
+  /** The size of the entries that were appended since the last checkpoint began. */
   #logBytes = 0;
   /** There is a checkpoint, its pause is over, and nobody has asked for the next one yet. */
   #mayAsk = false;

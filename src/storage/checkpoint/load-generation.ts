@@ -132,7 +132,7 @@ async function readTables(from: LoadedFrom, entry: DirectoryEntry): Promise<Stor
     (place, at) => new LoadedTable(place, memory, at * checkpointBlockBytes),
   );
   const runs = runsOf(tables);
-  // What lies between the tables of a run goes here, and nobody looks at it.
+  // The blocks between the tables of a run are read into this buffer, and are not used.
   const gap = Buffer.allocUnsafeSlow(longestGap * checkpointBlockBytes);
   const readers = Array.from({ length: Math.min(readsAtOnce, runs.length) }, async () => {
     for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, gap);
