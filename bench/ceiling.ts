@@ -1,7 +1,7 @@
 /**
  * What is possible at all: dqlited, C dqlite and etcd beside a program that does only what no server can avoid
  * (native/ceiling.c). All run at the same time, and take turns in each cell.
- * Usage: node --import=tsx bench/ceiling.ts [--rounds N] [--seconds N] [--cells read@64,insert@1] [--entry-bytes N]
+ * Usage: node --import=tsx bench/ceiling.ts [--rounds N] [--seconds N] [--warm-up-seconds N] [--cells read@64,insert@1] [--entry-bytes N]
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,8 +37,6 @@ const goals: readonly Goal[] = [
   { workload: 'transaction', connections: 16, than: 'C', ratio: 8 },
 ];
 
-/** Servers get faster during their first seconds. */
-const WARM_UP = 3;
 const SETTLE = 0.2;
 /** As dqlited's setting `--busy-poll`. */
 const POLL_US = '100';
@@ -48,12 +46,15 @@ const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '1' },
+    // Servers get faster during their first seconds.
+    'warm-up-seconds': { type: 'string', default: '3' },
     cells: { type: 'string', default: cells.map(nameOf).join() },
     'entry-bytes': { type: 'string', default: '0' },
   },
 });
 const wanted = cells.filter((cell) => values.cells.split(',').includes(nameOf(cell)));
 const [rounds, ms] = [Number(values.rounds), Number(values.seconds) * 1000];
+const warmUpMs = Number(values['warm-up-seconds']) * 1000;
 
 /** The program for the ceiling: one process that starts its two followers. */
 function ceiling(): Contestant {
@@ -125,7 +126,7 @@ try {
   for (const cell of wanted) {
     const names = namesFor(cell);
     for (const name of names) {
-      await measure(name, cell, (name === 'dqlited' ? WARM_UP : SETTLE) * 1000);
+      await measure(name, cell, name === 'dqlited' ? warmUpMs : SETTLE * 1000);
     }
     for (let round = 0; round < rounds; round++) {
       for (const name of round % 2 === 0 ? names : names.toReversed()) {

@@ -29,7 +29,9 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'gateway/reads': [
     ...['base', 'sql', 'vfs', 'gateway/ports', 'gateway/waiting', 'gateway/statements'],
   ],
-  'gateway/writes': ['base', 'vfs', 'sql', 'gateway/ports', 'gateway/waiting'],
+  'gateway/writes': [
+    ...['base', 'vfs', 'sql', 'gateway/ports', 'gateway/waiting', 'gateway/statements'],
+  ],
   'gateway/sessions': [
     ...['base', 'protocol', 'raft', 'vfs', 'sql', 'gateway/ports', 'gateway/waiting'],
     ...['gateway/statements', 'gateway/reads', 'gateway/writes'],
@@ -191,6 +193,17 @@ t.test('no file of code is longer than 400 lines', (t) => {
   t.strictSame(long, []);
   t.end();
 });
+
+t.test(
+  'the server has no private getters, because V8 leaves optimized code for each of them',
+  (t) => {
+    const wrong = sources.filter(
+      (path) => path.startsWith('src/') && /\bget #\w+\(/.test(read(path)),
+    );
+    t.strictSame(wrong, []);
+    t.end();
+  },
+);
 
 t.test('nothing is left undone, and nothing speaks of one machine', (t) => {
   const words = [

@@ -93,14 +93,14 @@ export class LogCollector {
       end ??= part.commitIndex;
       for (const entry of part.entries) this.#add(entry);
       if (part.entries.length === 0) break;
-    } while (this.#next <= end && !this.#isFull);
-    this.hasMore = this.#isFull;
+    } while (this.#next <= end && !this.#isFull());
+    this.hasMore = this.#isFull();
     const waitedMs = this.#clock.now() - this.#since;
     const isDue = last || waitedMs + this.#pace.pauseMs > this.#pace.waitMs;
-    return isDue || this.#isFull ? this.#seal(undefined) : undefined;
+    return isDue || this.#isFull() ? this.#seal(undefined) : undefined;
   }
 
-  get #isFull(): boolean {
+  #isFull(): boolean {
     return this.#bytes >= pieceBytes || this.#entries.length >= maxEntriesOfPiece / 2;
   }
 

@@ -82,7 +82,7 @@ export class SnapshotUpload {
     const { clock, source } = this.#parts;
     const gapEnd = this.#gapEnd;
     if (gapEnd === undefined) {
-      if (!this.#isDue || clock.now() < this.#notBefore) return;
+      if (!this.#isDue() || clock.now() < this.#notBefore) return;
       this.#notBefore = (clock.now() + againMs) as Instant;
     }
     const snapshot = await source.openSnapshot();
@@ -102,7 +102,7 @@ export class SnapshotUpload {
     return index > this.#last.index && index <= this.#logEnd;
   }
 
-  get #isDue(): boolean {
+  #isDue(): boolean {
     const enoughBytes = Math.max(smallestLogBytes, largestRatio * this.#last.storedBytes);
     return this.#logBytes >= enoughBytes || this.#parts.wallClockMs() >= this.#dueMs;
   }

@@ -10,7 +10,7 @@ export const sharedChunkBytes = 1024 * 1024;
  */
 export class SharedArena {
   readonly #chunkBytes: number;
-  #chunk = new SharedArrayBuffer(0);
+  #chunk: Buffer = Buffer.alloc(0);
   #end = 0;
 
   constructor(chunkBytes = sharedChunkBytes) {
@@ -20,12 +20,12 @@ export class SharedArena {
   /** A buffer of `size` bytes with undefined content. It starts at a multiple of 8. A large buffer gets its own chunk. */
   allocate(size: number): Buffer {
     if (size > this.#chunkBytes / 4) return Buffer.from(new SharedArrayBuffer(size));
-    if (this.#end + size > this.#chunk.byteLength) {
-      this.#chunk = new SharedArrayBuffer(this.#chunkBytes);
+    if (this.#end + size > this.#chunk.length) {
+      this.#chunk = Buffer.from(new SharedArrayBuffer(this.#chunkBytes));
       this.#end = 0;
     }
     const start = this.#end;
     this.#end += Math.ceil(size / 8) * 8;
-    return Buffer.from(this.#chunk, start, size);
+    return this.#chunk.subarray(start, start + size);
   }
 }

@@ -28,6 +28,9 @@ const commitFlag: Kind<boolean> = {
   sample: (random) => random.int(0, 1) === 1,
 };
 
+/** So few pages are copied one by one: to find their neighbours would take longer. */
+const fewPages = 8;
+
 const pages: Kind<readonly Page[]> = {
   name: 'uint32 n; uint32 page size (4096); n × uint64 page number; n × page',
   write(to, values) {
@@ -38,7 +41,8 @@ const pages: Kind<readonly Page[]> = {
       to.bytes.writeUInt32LE(number, numbersAt + i * wordBytes);
       to.bytes.writeUInt32LE(0, numbersAt + i * wordBytes + 4);
     }
-    for (const run of neighbours(values)) {
+    const runs = values.length > fewPages ? neighbours(values) : values.map(contentOf);
+    for (const run of runs) {
       const at = to.take(run.length);
       to.bytes.set(run, at);
     }
@@ -51,15 +55,19 @@ const pages: Kind<readonly Page[]> = {
     })),
 };
 
+function contentOf({ content }: Page): Uint8Array {
+  assert(content.length === pageBytes, 'a page is 4096 bytes');
+  return content;
+}
+
 /** The contents of the pages. Those that follow each other in memory are one piece: to copy it costs less than to copy each page. */
 function* neighbours(values: readonly Page[]): Generator<Uint8Array> {
   for (let at = 0; at < values.length; ) {
     const { buffer, byteOffset } = (values[at] as Page).content;
     let length = 0;
     for (; at < values.length; at++) {
-      const { content } = values[at] as Page;
+      const content = contentOf(values[at] as Page);
       if (content.buffer !== buffer || content.byteOffset !== byteOffset + length) break;
-      assert(content.length === pageBytes, 'a page is 4096 bytes');
       length += pageBytes;
     }
     yield new Uint8Array(buffer, byteOffset, length);

@@ -37,8 +37,9 @@ export const uint64: Kind<bigint> = {
   name: 'uint64',
   write(to, value) {
     const at = to.take(8);
-    // Buffer's own method is slower, because it makes several BigInts. It throws for a value that does not fit.
-    if (BigInt.asUintN(64, value) === value) to.view.setBigUint64(at, value, true);
+    // A view costs more than the rest of a small command. Buffer's own method makes several BigInts, and throws for a value that does not fit.
+    if (value === 0n) to.bytes.writeDoubleLE(0, at);
+    else if (BigInt.asUintN(64, value) === value) to.view.setBigUint64(at, value, true);
     else to.bytes.writeBigUInt64LE(value, at);
   },
   read(from) {
@@ -266,9 +267,12 @@ export function structOf<T extends object>(
 function writeText(to: Writer, value: string, encoding: 'utf8' | 'latin1'): void {
   const zero = value.indexOf('\0');
   const written = zero < 0 ? value : value.slice(0, zero);
-  const size = Buffer.byteLength(written, encoding);
+  const size = encoding === 'latin1' ? written.length : Buffer.byteLength(written);
   const at = to.takePadded(size + 1);
-  to.bytes.write(written, at, encoding);
+  // Names are short, and `write` leaves JavaScript.
+  if (encoding === 'latin1')
+    for (let i = 0; i < size; i++) to.bytes[at + i] = written.charCodeAt(i);
+  else to.bytes.write(written, at);
   to.bytes[at + size] = 0;
 }
 

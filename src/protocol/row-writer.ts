@@ -151,7 +151,7 @@ export class RowWriter {
   }
 
   /** Whether the next row has to go into another message. */
-  get #full(): boolean {
+  #full(): boolean {
     return this.#rowCount > 0 && this.#to.length - this.#openStart() >= rowBatchBytes;
   }
 
@@ -178,7 +178,7 @@ export class RowWriter {
       this.#rowCount += rowCount;
       if (end === 'done') return 'done';
       if (end === 'row') this.#row();
-      if (this.#full) return 'part';
+      if (this.#full()) return 'part';
       first = false;
     }
   }

@@ -93,7 +93,7 @@ export class Driver implements TransportEvents {
     this.#raft = new Raft(options, { now: clock.now(), ...loaded }, random);
     store.space?.onChange(() => this.#spaceChanged());
     this.#changed(this.#raft.transition);
-    if (this.#lacksSpace) this.#spaceChanged();
+    if (this.#lacksSpace()) this.#spaceChanged();
     this.#handle({ type: 'tick' });
   }
 
@@ -184,12 +184,12 @@ export class Driver implements TransportEvents {
     return this.#raft?.transition;
   }
 
-  get #lacksSpace(): boolean {
+  #lacksSpace(): boolean {
     return this.#parts.store.space?.lacking === true;
   }
 
   #spaceChanged(): void {
-    this.#handle({ type: 'space', lacking: this.#lacksSpace });
+    this.#handle({ type: 'space', lacking: this.#lacksSpace() });
   }
 
   /** Gives an event to Raft and carries out the effects. Events that occur meanwhile wait in the inbox. */
@@ -295,7 +295,7 @@ export class Driver implements TransportEvents {
       await store.persist(write);
     } catch (error) {
       // A write that waits for space on a full disk fails when the driver stops. That is no failure of the disk.
-      const wasGivenUp = this.#stopped && this.#lacksSpace;
+      const wasGivenUp = this.#stopped && this.#lacksSpace();
       this.#stopped = true;
       if (!wasGivenUp) fatal(error);
       return;

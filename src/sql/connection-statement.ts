@@ -21,6 +21,9 @@ const transient = -1;
  */
 const status = { reprepare: 5, memoryUsed: 99 } as const;
 
+/** A statement keeps a copy of a text up to this length. An explicit transaction asks for the text each time it runs the statement. */
+const mostKeptSqlBytes = 1000;
+
 /** A compiled statement of SQLite: a `sqlite3_stmt *`. */
 export class SqliteStatement implements Statement {
   readonly readOnly: boolean;
@@ -34,6 +37,7 @@ export class SqliteStatement implements Statement {
   readonly #connection: SqliteConnection;
   /** 0 after `finalize`. */
   #pointer: number;
+  #sql: Uint8Array | undefined;
   #shape: RowShape | undefined;
   /** The value of `status.reprepare` when `#shape` was read. */
   #shapeOf = 0;
@@ -56,32 +60,34 @@ export class SqliteStatement implements Statement {
   get memoryBytes(): number {
     // Callers read this property also after a call that has broken the engine.
     if (this.#connection.core.broken) return 0;
-    return this.#api.sqlite3_stmt_status(this.#live, status.memoryUsed, 0);
+    return this.#api().sqlite3_stmt_status(this.#live(), status.memoryUsed, 0);
   }
 
   get sql(): Uint8Array {
-    return this.#bytesAt(this.#api.sqlite3_sql(this.#live) >>> 0);
+    const sql = this.#sql ?? this.#bytesAt(this.#api().sqlite3_sql(this.#live()) >>> 0);
+    if (sql.length <= mostKeptSqlBytes) this.#sql = sql;
+    return sql;
   }
 
   get columnCount(): number {
-    return this.#api.sqlite3_column_count(this.#live);
+    return this.#api().sqlite3_column_count(this.#live());
   }
 
   get explains(): boolean {
-    return this.#api.sqlite3_stmt_isexplain(this.#live) !== 0;
+    return this.#api().sqlite3_stmt_isexplain(this.#live()) !== 0;
   }
 
   parameterName(index: number): string | undefined {
-    const name = this.#bytesAt(this.#api.sqlite3_bind_parameter_name(this.#live, index) >>> 0);
+    const name = this.#bytesAt(this.#api().sqlite3_bind_parameter_name(this.#live(), index) >>> 0);
     return name.length === 0 ? undefined : Buffer.from(name).toString();
   }
 
   bindInteger(index: number, value: bigint): void {
-    this.#bound(this.#connection.core.build.bindInteger(this.#live, index, value));
+    this.#bound(this.#connection.core.build.bindInteger(this.#live(), index, value));
   }
 
   bindFloat(index: number, value: number): void {
-    this.#bound(this.#api.sqlite3_bind_double(this.#live, index, value));
+    this.#bound(this.#api().sqlite3_bind_double(this.#live(), index, value));
   }
 
   bindText(index: number, value: Uint8Array): void {
@@ -89,7 +95,7 @@ export class SqliteStatement implements Statement {
     const pointer = core.text.place(value, 0);
     if (pointer === 0) throw outOfMemory(core);
     const { length } = value;
-    this.#bound(this.#api.sqlite3_bind_text(this.#live, index, pointer, length, transient));
+    this.#bound(this.#api().sqlite3_bind_text(this.#live(), index, pointer, length, transient));
   }
 
   bindBlob(index: number, value: Uint8Array): void {
@@ -97,20 +103,20 @@ export class SqliteStatement implements Statement {
     const pointer = core.text.place(value, 0);
     if (pointer === 0) throw outOfMemory(core);
     const { length } = value;
-    this.#bound(this.#api.sqlite3_bind_blob(this.#live, index, pointer, length, transient));
+    this.#bound(this.#api().sqlite3_bind_blob(this.#live(), index, pointer, length, transient));
   }
 
   bindNull(index: number): void {
-    this.#bound(this.#api.sqlite3_bind_null(this.#live, index));
+    this.#bound(this.#api().sqlite3_bind_null(this.#live(), index));
   }
 
   clearBindings(): void {
-    this.#api.sqlite3_clear_bindings(this.#live);
+    this.#api().sqlite3_clear_bindings(this.#live());
   }
 
   step(): boolean {
     this.#willStep();
-    const code = this.#connection.core.step(this.#live);
+    const code = this.#connection.core.step(this.#live());
     // SQLite may have compiled the statement again, and a view in it may have another definition now.
     if (this.#connection.uses.bound) this.connectionBound = true;
     return this.#onRow(code);
@@ -129,12 +135,12 @@ export class SqliteStatement implements Statement {
   }
 
   columnName(column: number): Uint8Array {
-    return this.#bytesAt(this.#api.sqlite3_column_name(this.#live, column) >>> 0);
+    return this.#bytesAt(this.#api().sqlite3_column_name(this.#live(), column) >>> 0);
   }
 
   columnDeclaredType(column: number): string | undefined {
     const { build } = this.#connection.core;
-    const pointer = build.columnDeclaredType(this.#live, column) >>> 0;
+    const pointer = build.columnDeclaredType(this.#live(), column) >>> 0;
     if (pointer === 0) return undefined;
     const { bytes } = build.memory;
     const length = cStringLength(bytes, pointer);
@@ -142,7 +148,7 @@ export class SqliteStatement implements Statement {
   }
 
   get shape(): RowShape {
-    const compiled = this.#api.sqlite3_stmt_status(this.#live, status.reprepare, 0);
+    const compiled = this.#api().sqlite3_stmt_status(this.#live(), status.reprepare, 0);
     if (this.#shape === undefined || compiled !== this.#shapeOf) {
       this.#shape = RowShape.of(this);
       this.#shapeOf = compiled;
@@ -155,30 +161,30 @@ export class SqliteStatement implements Statement {
     const { packer } = core;
     if (packer?.fits(shape) !== true) return valueByValue(this, onRow);
     this.#willStep();
-    const code = core.packRows(packer, this.#live, shape, onRow, limitBytes);
+    const code = core.packRows(packer, this.#live(), shape, onRow, limitBytes);
     const end = code === limitReached ? 'limit' : this.#onRow(code) ? 'row' : 'done';
     return { rowCount: packer.appendTo(to), end };
   }
 
   columnType(column: number): StorageClass {
-    return this.#api.sqlite3_column_type(this.#live, column) as StorageClass;
+    return this.#api().sqlite3_column_type(this.#live(), column) as StorageClass;
   }
 
   columnInteger(column: number): bigint {
-    return this.#connection.core.build.columnInteger(this.#live, column);
+    return this.#connection.core.build.columnInteger(this.#live(), column);
   }
 
   columnFloat(column: number): number {
-    return this.#api.sqlite3_column_double(this.#live, column);
+    return this.#api().sqlite3_column_double(this.#live(), column);
   }
 
   columnBytes(column: number): Uint8Array {
-    const api = this.#api;
-    const isText = api.sqlite3_column_type(this.#live, column) === storageClass.text;
+    const api = this.#api();
+    const isText = api.sqlite3_column_type(this.#live(), column) === storageClass.text;
     // sqlite3_column_text converts UTF-16 to UTF-8. So call it before sqlite3_column_bytes, which returns the new length.
     const read = isText ? api.sqlite3_column_text : api.sqlite3_column_blob;
-    const pointer = read(this.#live, column) >>> 0;
-    const length = api.sqlite3_column_bytes(this.#live, column);
+    const pointer = read(this.#live(), column) >>> 0;
+    const length = api.sqlite3_column_bytes(this.#live(), column);
     if (pointer === 0) {
       if (length > 0) throw outOfMemory(this.#connection.core);
       return nothing;
@@ -193,11 +199,11 @@ export class SqliteStatement implements Statement {
     return bytes.slice(pointer, pointer + cStringLength(bytes, pointer));
   }
 
-  get #api() {
+  #api() {
     return this.#connection.core.build.api;
   }
 
-  get #live(): number {
+  #live(): number {
     assert(this.#pointer !== 0, 'a finalized statement is not used');
     return this.#pointer;
   }

@@ -104,6 +104,13 @@ const writePragmas: ReadonlySet<string> = new Set([
   'secure_delete',
 ]);
 
+/** After one of these pragmas a client would notice if another connection ran its writes. */
+const ownWritePragmas: ReadonlySet<string> = new Set([
+  ...writePragmas,
+  'data_version',
+  'defer_foreign_keys',
+]);
+
 /**
  * Finds out whether the statements of an SQL connection depend on that connection, or change it. Other statements may run on
  * any connection to the same database.
@@ -117,6 +124,8 @@ export class ConnectionUses {
    * because some settings take effect as soon as the statement is compiled.
    */
   customized = false;
+  /** A client has compiled a pragma that changes what writes do, or that tells of the writes of other connections. This stays true. */
+  ownsWrites = false;
   /** A setting, a temporary table or the list of attached databases has changed. The owner sets it to false. */
   changed = false;
   /** The result of the present statement depends on the connection. */
@@ -209,6 +218,7 @@ export class ConnectionUses {
   #notePragma(name: string, argument: string | undefined): void {
     const hasArgument = argument !== undefined;
     const isHarmless = harmlessPragmas.has(name);
+    this.ownsWrites ||= ownWritePragmas.has(name);
     // SQLite ignores this one in a transaction.
     if (name === 'foreign_keys' && this.#inTransaction) return;
     if (hasArgument && (writePragmas.has(name) || !isHarmless)) {

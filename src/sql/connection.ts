@@ -58,6 +58,10 @@ export class SqliteConnection implements Connection {
     return this.uses.customized;
   }
 
+  get writesAsNew(): boolean {
+    return !this.uses.customized && !this.uses.ownsWrites;
+  }
+
   get stateChanged(): boolean {
     return this.uses.changed;
   }
@@ -237,10 +241,14 @@ export class SqliteConnection implements Connection {
   }
 
   #forgetSchema(): void {
+    const { shouldStop } = this;
     this.uses.paused = true;
+    // The time limit of a client's statement must not stop this one.
+    this.shouldStop = undefined;
     try {
       this.core.forgetSchema(this);
     } finally {
+      this.shouldStop = shouldStop;
       this.uses.paused = false;
     }
   }

@@ -41,8 +41,8 @@ export class EngineBroken extends Error {
 export { storageClass };
 export type StorageClass = (typeof storageClass)[keyof typeof storageClass];
 
-/** Who uses an SQL connection. `session`: one session. `reader`: all sessions of a database, for plain reads. */
-export type ConnectionUse = 'session' | 'reader';
+/** Who uses an SQL connection. `session`: one session. `reader` and `writer`: all sessions of a database, for plain reads and writes. */
+export type ConnectionUse = 'session' | 'reader' | 'writer';
 
 /** What `changes()`, `total_changes()` and `last_insert_rowid()` return. */
 export interface Counts {
@@ -68,6 +68,8 @@ export interface Connection {
    * meaning on other connections. Never becomes false again.
    */
   readonly customized: boolean;
+  /** A write has the same effect here as on a new connection, and the client cannot see which of the two has run it. */
+  readonly writesAsNew: boolean;
   /** What the client has made of the connection. No transaction may be open. */
   readState(): InParts<ConnectionState>;
   /** Gives the connection the state of another one. */
@@ -152,7 +154,7 @@ export interface Prepared {
 export interface Statement extends ParameterSink {
   /** The memory that the compiled statement uses. */
   readonly memoryBytes: number;
-  /** The SQL text, without the values of parameters. */
+  /** The SQL text, without the values of parameters. Do not change it. */
   readonly sql: Uint8Array;
   readonly parameterCount: number;
   /** The name of a parameter, with the character before it: `:id`, `?2`. Undefined for `?`. The first one has the index 1. */

@@ -55,7 +55,7 @@ export class Outgoing {
    */
   join(next: Outgoing): boolean {
     const changedPages = this.#changedPages + next.#changedPages;
-    const fits = this.#isShared && next.#isShared && this.replica === next.replica;
+    const fits = this.#isShared() && next.#isShared() && this.replica === next.replica;
     if (!fits || changedPages > this.replica.database.store.limits.entryPages) return false;
     this.#transactions.push(...next.#transactions);
     this.sessions.push(...next.sessions);
@@ -64,13 +64,13 @@ export class Outgoing {
   }
 
   /** Whether other transactions may be in the same entry. A database that becomes smaller and larger again in one entry would keep old pages. */
-  get #isShared(): boolean {
+  #isShared(): boolean {
     const [{ deletes, shrinks }] = this.#transactions;
     return this.parts === 1 && this.#encoded === undefined && !shrinks && !deletes;
   }
 
   /** The newest content of each page that the transactions have changed. */
-  get #pagesNow(): readonly CapturedPage[] {
+  #pagesNow(): readonly CapturedPage[] {
     const [first, ...others] = this.#transactions;
     if (others.length === 0) return first.pages;
     const newest = new Map<number, CapturedPage>();
@@ -117,7 +117,7 @@ export class Outgoing {
       return Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length);
     }
     const { name } = this.replica.database;
-    if (this.parts === 1) return encodeFrames(name, this.#pagesNow, allocate);
+    if (this.parts === 1) return encodeFrames(name, this.#pagesNow(), allocate);
     const { numbers = [], runs } = this.#pages ?? {};
     assert(runs !== undefined, 'a part is prepared before it leaves');
     this.#pages = undefined;

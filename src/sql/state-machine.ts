@@ -109,12 +109,12 @@ export class SqlStateMachine implements StateMachine {
   get leadingTerm(): Term | undefined {
     // `ready` is not enough: for Raft the entries in `#held` are applied already.
     if (this.#held !== undefined) return undefined;
-    return this.#transition?.ready === true ? this.#electedTerm : undefined;
+    return this.#transition?.ready === true ? this.#electedTerm() : undefined;
   }
 
   /** This server is elected, but has not applied all entries of earlier leaders yet. SQL has to wait. */
   get leadershipPending(): boolean {
-    return this.#electedTerm !== undefined && this.leadingTerm === undefined;
+    return this.#electedTerm() !== undefined && this.leadingTerm === undefined;
   }
 
   /** This server hands its leadership over to another one, and refuses writes. */
@@ -247,13 +247,14 @@ export class SqlStateMachine implements StateMachine {
   }
 
   transition(transition: Transition): void {
-    const electedBefore = this.#electedTerm;
+    const electedBefore = this.#electedTerm();
     const leadingBefore = this.leadingTerm;
     this.#transition = transition;
     this.#parts.store.leading = this.leadingTerm !== undefined;
     const hasLeader = transition.leader !== undefined && transition.state !== 'leader';
     if (transition.ready || hasLeader) this.#parts.store.repeatedLog.end();
-    if (electedBefore !== undefined && electedBefore !== this.#electedTerm) this.#loseLeadership();
+    if (electedBefore !== undefined && electedBefore !== this.#electedTerm())
+      this.#loseLeadership();
     const leading = this.leadingTerm;
     if (leading !== undefined && leading !== leadingBefore) this.#listener?.leadershipReady();
     this.#listener?.transition();
@@ -315,7 +316,7 @@ export class SqlStateMachine implements StateMachine {
     this.#listener?.leadershipReady();
   }
 
-  get #electedTerm(): Term | undefined {
+  #electedTerm(): Term | undefined {
     const transition = this.#transition;
     const leads = transition?.state === 'leader' && this.#stopped === undefined;
     return leads ? transition.term : undefined;
@@ -386,7 +387,7 @@ export class SqlStateMachine implements StateMachine {
 
   /** Applies no more entries, and serves no databases. */
   stop(reason: string): void {
-    const led = this.#electedTerm !== undefined;
+    const led = this.#electedTerm() !== undefined;
     this.#stopped = reason;
     this.#parts.store.leading = false;
     if (led) this.#loseLeadership();

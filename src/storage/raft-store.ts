@@ -74,7 +74,7 @@ export class DiskRaftStore implements RaftStore {
       leastBytes: options.checkpointFromBytes ?? Number.POSITIVE_INFINITY,
     });
     this.repairs = new StoreRepairs(this.#checkpoint, (last) =>
-      this.#afterPublishing(() => this.#log.removeCovered(last, last, 0)),
+      this.#afterPublishing(() => this.#log().removeCovered(last, last, 0)),
     );
     // The log needs the space more.
     this.space.onChange(() => {
@@ -152,9 +152,9 @@ export class DiskRaftStore implements RaftStore {
 
   /** Makes a checkpoint of a snapshot whose databases may not fit into the memory. */
   async #file(meta: SnapshotMeta): Promise<void> {
-    const data = await this.#files.open(meta);
+    const data = await this.#files().open(meta);
     try {
-      if (data.sizeBytes < this.#filedFromBytes) return;
+      if (data.sizeBytes < this.#filedFromBytes()) return;
       const checkpoint = await this.#checkpoint.receive(meta, data.chunks());
       if (checkpoint !== undefined) await this.#checkpoint.take(checkpoint);
     } finally {
@@ -162,7 +162,7 @@ export class DiskRaftStore implements RaftStore {
     }
   }
 
-  get #filedFromBytes(): number {
+  #filedFromBytes(): number {
     return this.#options.filedFromBytes ?? Number.POSITIVE_INFINITY;
   }
 
@@ -203,13 +203,13 @@ export class DiskRaftStore implements RaftStore {
   async readEntries(from: Index, bytes: number): Promise<readonly Entry[]> {
     let opened: OpenedSegment | undefined;
     await this.#queue.between(async () => {
-      opened = await this.#log.open(from);
+      opened = await this.#log().open(from);
     });
     return opened === undefined ? [] : this.#entries.read(opened, from, bytes);
   }
 
   async openSnapshot(meta: SnapshotMeta): Promise<SnapshotData> {
-    return this.#checkpoint.read(meta) ?? this.#files.open(meta);
+    return this.#checkpoint.read(meta) ?? this.#files().open(meta);
   }
 
   async receiveSnapshot(meta: SnapshotMeta, content: ArrivingContent): Promise<Snapshot> {
@@ -218,9 +218,9 @@ export class DiskRaftStore implements RaftStore {
       this.#store(leavingSpace(disk, directory, chunks), path);
     const data =
       typeof content === 'function'
-        ? await this.#arriving.receive(content, this.#checkpoint, this.#files, store)
+        ? await this.#arriving.receive(content, this.#checkpoint, this.#files(), store)
         : await store(content);
-    if (data.sizeBytes >= this.#filedFromBytes) {
+    if (data.sizeBytes >= this.#filedFromBytes()) {
       data.checkpoint = await this.#checkpoint.receive(meta, data.chunks());
     }
     return { meta, data };
@@ -228,7 +228,7 @@ export class DiskRaftStore implements RaftStore {
 
   /** See `StoreRepairs.repair`. */
   repair(damage: Damage, page?: Uint8Array): Promise<Repaired> {
-    return this.#orFail(this.repairs.repair(this.#files, damage, page));
+    return this.#orFail(this.repairs.repair(this.#files(), damage, page));
   }
 
   /**
@@ -241,7 +241,7 @@ export class DiskRaftStore implements RaftStore {
     this.checkpointPace.close();
     this.space.giveUp();
     try {
-      await this.#queue.between(() => this.#log.close());
+      await this.#queue.between(() => this.#log().close());
     } catch (error) {
       if (!(error instanceof DiskFullError)) throw error;
     }
@@ -254,19 +254,19 @@ export class DiskRaftStore implements RaftStore {
 
   /** Whether the databases must be written as a snapshot, although they have a checkpoint. */
   async #isWholeDue({ meta, data }: Snapshot): Promise<boolean> {
-    const { newest } = this.#files;
+    const { newest } = this.#files();
     if (this.#whole !== undefined) return false;
     if (newest === undefined || this.repairs.needsSnapshot) return true;
     if (newest.index >= meta.index) return false;
-    if (await this.#files.isMuchLargerThan(data.sizeBytes)) return true;
-    return (await this.#log.bytesBehind(newest.index)) >= data.sizeBytes * logShareOfSnapshot;
+    if (await this.#files().isMuchLargerThan(data.sizeBytes)) return true;
+    return (await this.#log().bytesBehind(newest.index)) >= data.sizeBytes * logShareOfSnapshot;
   }
 
   async #writeWhole({ meta, data }: Snapshot): Promise<void> {
     await this.#put(meta, data);
-    if (!(await this.#files.isReserveLarge())) return;
+    if (!(await this.#files().isReserveLarge())) return;
     // A copy of the new snapshot is as good a reserve. If it cannot be written, the older snapshot stays.
-    const whole = await this.#files.open(meta);
+    const whole = await this.#files().open(meta);
     await this.#put(meta, whole)
       .catch(() => {})
       .finally(() => whole.release());
@@ -275,7 +275,7 @@ export class DiskRaftStore implements RaftStore {
   async #put(meta: SnapshotMeta, data: SnapshotData): Promise<void> {
     const stored = await this.#store(this.#pace.inSteps(data.chunks()));
     // The name of an open segment does not tell its first entry. So no open segment may hold an entry of the snapshot.
-    await this.#queue.between(async () => this.#log.finishCurrent());
+    await this.#queue.between(async () => this.#log().finishCurrent());
     try {
       // `close` waits only for snapshots that are being put in place already.
       if (this.#closed) throw new Error('the store is closed');
@@ -287,12 +287,12 @@ export class DiskRaftStore implements RaftStore {
     }
   }
 
-  get #log(): Segments {
+  #log(): Segments {
     if (this.#segments === undefined) throw new Error('the store is not loaded');
     return this.#segments;
   }
 
-  get #files(): SnapshotFiles {
+  #files(): SnapshotFiles {
     if (this.#snapshots === undefined) throw new Error('the store is not loaded');
     return this.#snapshots;
   }
@@ -314,10 +314,10 @@ export class DiskRaftStore implements RaftStore {
     const { vote, snapshot, truncateFrom } = write;
     if (vote) await this.#storeVote(vote);
     if (snapshot) await this.#install(snapshot);
-    if (truncateFrom !== undefined) await this.#log.truncate(truncateFrom);
+    if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);
     this.#pace.logGets(entries);
     this.checkpointPace.logGets(entries);
-    if (entries.length > 0) await this.#log.append(entries);
+    if (entries.length > 0) await this.#log().append(entries);
   }
 
   async #storeVote(vote: Vote): Promise<void> {
@@ -333,13 +333,13 @@ export class DiskRaftStore implements RaftStore {
    */
   async #install({ meta, data }: Snapshot): Promise<void> {
     await this.#checkpoint.drop();
-    this.#log.finishCurrent();
+    this.#log().finishCurrent();
     const stored =
       data instanceof StoredSnapshot
         ? data
-        : await this.space.patiently(() => this.#files.write(data.chunks()));
+        : await this.space.patiently(() => this.#files().write(data.chunks()));
     await this.space.patiently(() => this.#publish(meta, stored));
-    await this.#log.restart((meta.index + 1) as Index);
+    await this.#log().restart((meta.index + 1) as Index);
     const { checkpoint } = stored;
     stored.checkpoint = undefined;
     if (checkpoint !== undefined) await this.#checkpoint.take(checkpoint);
@@ -348,13 +348,17 @@ export class DiskRaftStore implements RaftStore {
   /** Puts a snapshot in place, then removes the segments that are no longer needed. */
   #publish(meta: SnapshotMeta, stored: StoredSnapshot): Promise<void> {
     return this.#afterPublishing(async () => {
-      await this.#log.settled();
-      await this.#files.publish(meta, stored, Math.floor(this.#options.clock.now()));
+      await this.#log().settled();
+      await this.#files().publish(meta, stored, Math.floor(this.#options.clock.now()));
       const { trailingEntries, trailingBytes } = this.#options;
       // Keep the log from the older snapshot on: recovery needs both when the new snapshot is damaged.
-      const older = this.#files.oldest?.index ?? meta.index;
+      const older = this.#files().oldest?.index ?? meta.index;
       const old = Math.min(meta.index - trailingEntries, older) as Index;
-      await this.#log.removeCovered(old, older as Index, trailingBytes ?? Number.POSITIVE_INFINITY);
+      await this.#log().removeCovered(
+        old,
+        older as Index,
+        trailingBytes ?? Number.POSITIVE_INFINITY,
+      );
       await this.#arriving.drop();
     });
   }
@@ -371,7 +375,7 @@ export class DiskRaftStore implements RaftStore {
    */
   async #store(chunks: AsyncIterable<Uint8Array>, arriving?: string): Promise<StoredSnapshot> {
     const source = new WatchedSource(chunks, () => this.#closed);
-    return this.#orFail(this.#files.write(source, arriving), () => source.failed);
+    return this.#orFail(this.#files().write(source, arriving), () => source.failed);
   }
 
   /** When `work` fails, the store refuses every later write, unless the device is full or the failure is harmless. */

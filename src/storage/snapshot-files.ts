@@ -75,12 +75,12 @@ export class SnapshotFiles {
 
   /** The oldest undamaged snapshot. */
   get oldest(): SnapshotId | undefined {
-    return this.#undamaged[0];
+    return this.#undamaged()[0];
   }
 
   /** The newest undamaged snapshot. */
   get newest(): SnapshotId | undefined {
-    return this.#undamaged.at(-1);
+    return this.#undamaged().at(-1);
   }
 
   /** Most of the data that the newest snapshot has was deleted: now there are `sizeBytes`. */
@@ -108,7 +108,7 @@ export class SnapshotFiles {
     return this.#ids.some((one) => compareSnapshots(one, id) === 0);
   }
 
-  get #undamaged(): SnapshotId[] {
+  #undamaged(): SnapshotId[] {
     return this.#ids.filter((id) => !this.#damaged.has(snapshotName(id)));
   }
 
@@ -136,7 +136,7 @@ export class SnapshotFiles {
 
   /** Removes the data before the description: recovery removes a description without data, but not data alone. */
   async #removeOld(): Promise<void> {
-    const newest = this.#undamaged.slice(-kept);
+    const newest = this.#undamaged().slice(-kept);
     const old = this.#ids.filter((id) => !newest.includes(id)).map((id) => this.#pathOf(id));
     this.#ids = newest;
     for (const suffix of ['', '.meta']) {
@@ -146,7 +146,7 @@ export class SnapshotFiles {
   }
 
   #find({ term, index }: SnapshotMeta): SnapshotId | undefined {
-    return this.#undamaged.findLast((one) => one.term === term && one.index === index);
+    return this.#undamaged().findLast((one) => one.term === term && one.index === index);
   }
 
   #unique(id: SnapshotId): SnapshotId {

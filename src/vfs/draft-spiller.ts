@@ -34,7 +34,7 @@ export class DraftSpiller {
 
   /** Call it when more pages have come. */
   goOn(): void {
-    if (this.#isWriting || !this.#isDue) return;
+    if (this.#isWriting || !this.#isDue()) return;
     this.#spill ??= this.#memory.spilled.open();
     if (this.#spill === undefined) this.#hasEnded = true;
     else void this.#write(this.#spill);
@@ -50,10 +50,10 @@ export class DraftSpiller {
 
   /** Resolves when others can come. Undefined: they can come now. */
   untilRoom(): Promise<void> | undefined {
-    return this.#isBehind ? new Promise((resolve) => this.#waiting.push(resolve)) : undefined;
+    return this.#isBehind() ? new Promise((resolve) => this.#waiting.push(resolve)) : undefined;
   }
 
-  get #isBehind(): boolean {
+  #isBehind(): boolean {
     const left = this.#draft.slots.length - this.#written;
     return this.#isWriting && left > 2 * this.#memory.transactionFrames;
   }
@@ -68,7 +68,7 @@ export class DraftSpiller {
     if (!this.#isWriting) this.#close();
   }
 
-  get #isDue(): boolean {
+  #isDue(): boolean {
     const left = this.#draft.slots.length - this.#written;
     return !this.#hasEnded && left > this.#memory.transactionFrames;
   }
@@ -76,7 +76,7 @@ export class DraftSpiller {
   async #write(spill: Spill): Promise<void> {
     this.#isWriting = true;
     const bytes = Buffer.alloc(pagesPerWrite * pageBytes);
-    while (this.#isDue) {
+    while (this.#isDue()) {
       const first = this.#written;
       const slots = this.#draft.slots.slice(first, first + pagesPerWrite);
       await this.#memory.copyTo(bytes, slots);
@@ -85,7 +85,7 @@ export class DraftSpiller {
       if (!isWritten) this.#hasEnded = true;
       if (this.#hasEnded) break;
       this.#moved(spill, slots, bytes);
-      if (!this.#isBehind) this.#tellWaiting();
+      if (!this.#isBehind()) this.#tellWaiting();
     }
     this.#isWriting = false;
     this.#tellWaiting();

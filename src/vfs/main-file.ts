@@ -71,7 +71,7 @@ export class MainFile {
   }
 
   read(memory: Uint8Array, pointer: number, length: number, offset: number): number {
-    if (this.#lost) return resultCode.leadershipLost;
+    if (this.#lost()) return resultCode.leadershipLost;
     // Some steps of a statement read all pages of a table: count(*), DROP TABLE. A page that is not in memory takes long.
     const { readsFromFile } = this.database.store.memory;
     const hasWaited = readsFromFile !== this.#readsFromFile;
@@ -123,7 +123,7 @@ export class MainFile {
 
   write(memory: Uint8Array, pointer: number, length: number, offset: number): number {
     // This fails even for a rollback. SQLite then drops its whole cache.
-    if (this.#lost) return resultCode.leadershipLost;
+    if (this.#lost()) return resultCode.leadershipLost;
     const transaction = this.#transaction;
     if (transaction === undefined || length !== pageBytes || offset % pageBytes !== 0) {
       return resultCode.ioErrorWrite;
@@ -141,7 +141,7 @@ export class MainFile {
   }
 
   truncate(sizeBytes: number): number {
-    if (this.#lost) return resultCode.leadershipLost;
+    if (this.#lost()) return resultCode.leadershipLost;
     if (this.#transaction === undefined) return resultCode.ioErrorWrite;
     this.#transaction.truncate(Math.ceil(sizeBytes / pageBytes));
     return resultCode.ok;
@@ -175,7 +175,7 @@ export class MainFile {
 
   /** SQLite calls this at the end of a commit, when its pager has written all pages and deleted the journal. */
   commitPhaseTwo(): number {
-    if (this.#lost) return resultCode.leadershipLost;
+    if (this.#lost()) return resultCode.leadershipLost;
     if (this.#transaction !== undefined) this.#transaction.complete = true;
     return resultCode.ok;
   }
@@ -190,7 +190,7 @@ export class MainFile {
   }
 
   /** The version that this file reads, or its write transaction, was dropped when the leadership was lost. */
-  get #lost(): boolean {
+  #lost(): boolean {
     if (this.#failed || this.#transaction?.doomed === true) return true;
     return this.#version?.dropped === true || this.database.closed;
   }
@@ -198,7 +198,7 @@ export class MainFile {
   #reserve(): number {
     const { database } = this;
     if (this.readOnly) return resultCode.readOnly;
-    if (this.#lost) return resultCode.leadershipLost;
+    if (this.#lost()) return resultCode.leadershipLost;
     if (!database.store.leading) return resultCode.notLeader;
     if (database.writer !== undefined) return resultCode.busy;
     const version = this.#version;

@@ -133,7 +133,7 @@ export class PageMemory {
   tryAgain(slot: number): void {
     try {
       // A page that came from another server is in memory then, where the thread finds it.
-      if (this.#mayEvict) this.page(slot);
+      if (this.#mayEvict()) this.page(slot);
     } catch (error) {
       if (!(error instanceof LostPageError)) throw error;
     }
@@ -144,8 +144,8 @@ export class PageMemory {
   /** Lets up to `count` pages leave the memory if there are too many. Returns false when nothing is left to do. */
   evictSurplus(count = evictedTogether): boolean {
     const surplus = this.presentPages - this.mostFrames;
-    this.#frames.keepsSpares = surplus > 0 && this.#mayEvict;
-    if (surplus <= 0 || !this.#mayEvict) return false;
+    this.#frames.keepsSpares = surplus > 0 && this.#mayEvict();
+    if (surplus <= 0 || !this.#mayEvict()) return false;
     this.#eviction.evict(Math.min(surplus, count));
     return true;
   }
@@ -218,7 +218,7 @@ export class PageMemory {
 
   /** Whether another page can be written. Only an SQL thread may have no room: when its disk is full. */
   hasRoomForPage(): boolean {
-    return !this.#isFull || this.spillWriter?.file === undefined || this.#spill();
+    return !this.#isFull() || this.spillWriter?.file === undefined || this.#spill();
   }
 
   /**
@@ -351,11 +351,11 @@ export class PageMemory {
   }
 
   /** Some pages are on the disk, and need no memory. */
-  get #mayEvict(): boolean {
+  #mayEvict(): boolean {
     return this.#filed !== undefined || this.spilled.count > 0;
   }
 
-  get #isFull(): boolean {
+  #isFull(): boolean {
     const { count, freeCount } = this.#frames;
     return freeCount === 0 && count >= this.mostFrames;
   }
@@ -388,9 +388,9 @@ export class PageMemory {
   }
 
   #frameFor(slot: number): number {
-    if (this.#isFull) {
+    if (this.#isFull()) {
       if (this.spillWriter !== undefined) this.#spill();
-      else if (this.#mayEvict) this.#eviction.evict(evictedTogether);
+      else if (this.#mayEvict()) this.#eviction.evict(evictedTogether);
     }
     return this.#frames.take(slot);
   }

@@ -68,7 +68,8 @@ export class PinnedVersions<Thing> {
     const pins = this.#pins;
     let at = pins.length - 1;
     while (at >= 0 && (pins[at]?.version.number ?? 0) >= death) at--;
-    const pin = pins[at];
+    // V8 takes a slow way for a negative index.
+    const pin = at < 0 ? undefined : pins[at];
     if (pin === undefined || pin.version.number < birth) return false;
     pin.kept.push(thing);
     return true;

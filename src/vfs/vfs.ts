@@ -98,7 +98,7 @@ export class Vfs {
 
   /** For a main database the result is the name that the client has opened: `PRAGMA database_list` shows it. */
   fullPathname(name: number, capacity: number, target: number): number {
-    const { bytes } = this.#attached;
+    const { bytes } = this.#attached();
     const length = this.#opening?.name.length ?? bytes.indexOf(0, name) - name;
     if (length + 1 > capacity) return resultCode.cannotOpen;
     if (this.#opening === undefined) bytes.copyWithin(target, name, name + length);
@@ -120,11 +120,11 @@ export class Vfs {
   }
 
   read(file: number, pointer: number, length: number, offset: number): number {
-    return this.#file(file).read(this.#attached.bytes, pointer, length, offset);
+    return this.#file(file).read(this.#attached().bytes, pointer, length, offset);
   }
 
   write(file: number, pointer: number, length: number, offset: number): number {
-    return this.#file(file).write(this.#attached.bytes, pointer, length, offset);
+    return this.#file(file).write(this.#attached().bytes, pointer, length, offset);
   }
 
   truncate(file: number, sizeBytes: number): number {
@@ -133,8 +133,8 @@ export class Vfs {
 
   fileSize(file: number, target: number): number {
     const { sizeBytes } = this.#file(file);
-    this.#attached.writeInt32(target, sizeBytes | 0);
-    this.#attached.writeInt32(target + 4, Math.floor(sizeBytes / 0x1_0000_0000));
+    this.#attached().writeInt32(target, sizeBytes | 0);
+    this.#attached().writeInt32(target + 4, Math.floor(sizeBytes / 0x1_0000_0000));
     return resultCode.ok;
   }
 
@@ -150,7 +150,7 @@ export class Vfs {
 
   checkReservedLock(file: number, target: number): number {
     const main = this.#mainFiles.get(file);
-    this.#attached.writeInt32(target, main?.database.writing === true ? 1 : 0);
+    this.#attached().writeInt32(target, main?.database.writing === true ? 1 : 0);
     return resultCode.ok;
   }
 
@@ -174,7 +174,7 @@ export class Vfs {
   /** `argument` points to three `char *`: for the answer, the pragma's name, and its argument or NULL. */
   #pragma(main: MainFile, argument: number): number {
     if (this.onPragma === undefined) return resultCode.notFound;
-    const memory = this.#attached;
+    const memory = this.#attached();
     const namePointer = memory.readUint32(argument + 4);
     if (memory.readUint32(namePointer) === announcement) return resultCode.notFound;
     const name = latin1At(memory.bytes, namePointer).toLowerCase();
@@ -197,7 +197,7 @@ export class Vfs {
     return found;
   }
 
-  get #attached(): LinearMemory {
+  #attached(): LinearMemory {
     assert(this.#memory !== undefined, 'the memory is attached before SQLite is called');
     return this.#memory;
   }

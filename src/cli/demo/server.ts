@@ -47,8 +47,8 @@ export class DemoServer {
   /** Starts the server on the data that it has. */
   start(): void {
     const { id, address } = this;
-    const name = ['--id', String(id), '--address', address, '--data-dir', this.#directory];
-    const log = openSync(this.#log, 'a');
+    const name = ['--id', String(id), '--address', address, '--data-dir', this.#directory()];
+    const log = openSync(this.#log(), 'a');
     const args = [ENTRY, this.#folder, 'start', ...name, ...this.#flags];
     const child = spawn(process.execPath, args, {
       stdio: ['pipe', log, log],
@@ -87,7 +87,7 @@ export class DemoServer {
 
   /** The last message that the server wrote, which says why it ended. */
   lastWords(): string {
-    const last = readFileSync(this.#log, 'utf8').trimEnd().split('\n').at(-1) ?? '';
+    const last = readFileSync(this.#log(), 'utf8').trimEnd().split('\n').at(-1) ?? '';
     const message = /"msg":"((?:[^"\\]|\\.)*)"/.exec(last)?.[1];
     return message ?? last.replace(/^dqlited: /, '');
   }
@@ -95,19 +95,19 @@ export class DemoServer {
   /** What the server says of itself; undefined when it does not answer in time. */
   async #stateByItself(): Promise<string | undefined> {
     try {
-      return (await askControl(this.#directory, 'status', STATUS_TIMEOUT_MS)).state;
+      return (await askControl(this.#directory(), 'status', STATUS_TIMEOUT_MS)).state;
     } catch (error) {
       if (error instanceof Failure) return undefined;
       throw error;
     }
   }
 
-  get #directory(): string {
+  #directory(): string {
     return join(this.#folder, String(this.id));
   }
 
-  get #log(): string {
-    return `${this.#directory}.log`;
+  #log(): string {
+    return `${this.#directory()}.log`;
   }
 }
 

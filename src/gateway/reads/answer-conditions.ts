@@ -65,10 +65,10 @@ export class AnswerConditions {
 
   /** Everything that this answer and the earlier ones show is committed. */
   get committed(): boolean {
-    return this.#newest <= this.#parts.replica.database.committedVersion;
+    return this.#newest() <= this.#parts.replica.database.committedVersion;
   }
 
-  get #newest(): number {
+  #newest(): number {
     return Math.max(this.#version, this.#owed);
   }
 
@@ -99,7 +99,7 @@ export class AnswerConditions {
   *untilCommitted(): Steps {
     if (this.committed) return;
     const { replica, task } = this.#parts;
-    const version = this.#newest;
+    const version = this.#newest();
     this.#awaitedCommit = true;
     if (!this.#hasWritten) replica.onCommitNeeded?.();
     yield* task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');

@@ -50,7 +50,6 @@ export class ReadConnections {
   /** Connections without a user. The last one was used last, and is used next: its cache is warm. */
   #idle: ReadConnection[] = [];
   readonly #open = new Set<ReadConnection>();
-  #sessions = 0;
   /** Grows when all read connections have to be replaced. */
   #generation = 0;
   /** Texts that run on the session's own connection, with how many more times they do. */
@@ -68,17 +67,6 @@ export class ReadConnections {
     return this.#open.size;
   }
 
-  /** A session has opened the database. */
-  join(): void {
-    this.#sessions++;
-  }
-
-  /** A session has closed the database. The last one closes the read connections. */
-  leave(): void {
-    this.#sessions--;
-    if (this.#sessions === 0) this.#renew();
-  }
-
   /** The engine has failed, and all its connections are gone. */
   abandon(): void {
     for (const reader of this.#open) {
@@ -88,6 +76,16 @@ export class ReadConnections {
     this.#budget.open -= this.#open.size;
     this.#open.clear();
     this.#idle = [];
+  }
+
+  /** Closes the idle connections. Connections in use are closed when they are given back. */
+  renew(): void {
+    this.#renewAt = Number.POSITIVE_INFINITY;
+    this.#generation++;
+    this.#ownTexts.clear();
+    const idle = this.#idle;
+    this.#idle = [];
+    for (const reader of idle) this.#close(reader);
   }
 
   /** Replaces all read connections as soon as this version is committed. */
@@ -101,7 +99,7 @@ export class ReadConnections {
    * compiled
    */
   take(user: ReadUser, text: string): ReadConnection | undefined {
-    if (this.#database.committedVersion >= this.#renewAt) this.#renew();
+    if (this.#database.committedVersion >= this.#renewAt) this.renew();
     if (this.#ownTexts.size > 0 && this.#needsOwnConnection(text)) return undefined;
     const idle = this.#idle.pop();
     const cached = idle?.texts.take(text);
@@ -193,16 +191,6 @@ export class ReadConnections {
     this.#open.add(reader);
     this.#budget.open++;
     return reader;
-  }
-
-  /** Closes the idle connections. Connections in use are closed when they are given back. */
-  #renew(): void {
-    this.#renewAt = Number.POSITIVE_INFINITY;
-    this.#generation++;
-    this.#ownTexts.clear();
-    const idle = this.#idle;
-    this.#idle = [];
-    for (const reader of idle) this.#close(reader);
   }
 
   #close(reader: ReadConnection): void {

@@ -31,7 +31,7 @@ export function* compile(
     return yield* compileOnThread(session, open, sql, offset);
   }
   if (purpose === 'run') return open.compile(sql, offset);
-  open.catchUp();
+  open.lent.catchUp();
   return connection.prepare(sql, offset);
 }
 

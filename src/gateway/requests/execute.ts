@@ -154,11 +154,13 @@ export function* run(
 
 function runHere(
   open: OpenDatabase,
-  statement: Statement,
+  own: Statement,
   cursor: ParameterCursor,
   isLast: boolean,
 ): void {
+  let statement = own;
   try {
+    statement = open.lent.takeWriter(own);
     open.threads.bind(statement, cursor, isLast);
     open.threads.check(statement);
     const undoable = statement.columnCount > 0 && !statement.readOnly;
@@ -166,7 +168,7 @@ function runHere(
     else stepWithoutRows(statement);
     open.threads.ran(statement, cursor);
   } catch (error) {
-    open.threads.stopped(error, open.connection);
+    open.threads.stopped(error, open.lent.writer);
     if (error instanceof DqliteError) open.threads.failed(statement, cursor);
     throw error;
   } finally {

@@ -161,11 +161,13 @@ function* rowsOfWrite(
 function rowsOfWriteHere(
   session: Session,
   open: OpenDatabase,
-  statement: Statement,
+  own: Statement,
   parameters: Parameters,
 ): Buffer | undefined {
   const cursor = new ParameterCursor(parameters);
+  let statement = own;
   try {
+    statement = open.lent.takeWriter(own);
     open.threads.bind(statement, cursor, true);
     open.threads.check(statement);
     const { maxReturningBytes } = session.shared.limits;
@@ -175,7 +177,7 @@ function rowsOfWriteHere(
     open.threads.ran(statement, cursor);
     return rows;
   } catch (error) {
-    open.threads.stopped(error, open.connection);
+    open.threads.stopped(error, open.lent.writer);
     if (error instanceof DqliteError) open.threads.failed(statement, cursor);
     throw error;
   } finally {

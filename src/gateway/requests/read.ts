@@ -79,7 +79,7 @@ function beginShared(
   text: string,
   parameters: Parameters,
 ): BegunRead {
-  const reader = open.takeReadConnection(text);
+  const reader = open.lent.takeReader(text);
   const statement = reader?.lent?.statement;
   if (reader === undefined || statement === undefined) return 'refused';
   open.threads.start(reader.connection, statement);

@@ -11,19 +11,21 @@ import type { Version } from '../../vfs/version.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import { AnswerConditions } from '../reads/answer-conditions.ts';
 import type { ReadConnection, ReadUser } from '../reads/read-connection.ts';
-import type { ReadConnections } from '../reads/read-connections.ts';
 import { PreparedStatements } from '../statements/prepared-statements.ts';
 import { RunningTime } from '../statements/running-time.ts';
 import { StatementCache } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 import { WriteAccess } from '../writes/write-access.ts';
+import type { WriteUser } from '../writes/write-connection.ts';
+import { LentConnections } from './lent-connections.ts';
 import type { OpenOptions } from './open-options.ts';
 import type { RequestTrace } from './request-trace.ts';
 import type { Shared } from './shared.ts';
+import type { SharedConnections } from './shared-connections.ts';
 import { ThreadAccess, type ThreadEnd, type ThreadResult } from './thread-access.ts';
 
 /** The database of one session: its SQL connection, its statements, and what the answer of a request depends on. */
-export class OpenDatabase implements ReadUser {
+export class OpenDatabase implements ReadUser, WriteUser {
   readonly connection: Connection;
   /** The engine of the connection. */
   readonly engine: Engine;
@@ -35,6 +37,7 @@ export class OpenDatabase implements ReadUser {
   readonly running: RunningTime;
   readonly conditions: AnswerConditions;
   readonly threads: ThreadAccess;
+  readonly lent: LentConnections;
   readonly format: RowFormat;
   readonly use: DatabaseUse;
   /** This server follows, and the session only reads. */
@@ -50,9 +53,7 @@ export class OpenDatabase implements ReadUser {
   readonly #term: Term | undefined;
   readonly #replica: Replica;
   readonly writeAccess: WriteAccess;
-  readonly #readConnections: ReadConnections;
-  /** The client may have read a newer schema on a read connection than `connection` knows. */
-  #readElsewhere = false;
+  readonly #connections: SharedConnections;
   /** The open transaction has gathered statistics for the query planner. */
   #analyzes = false;
 
@@ -69,7 +70,7 @@ export class OpenDatabase implements ReadUser {
     try {
       const open = new OpenDatabase(shared, options, replica, term, engine);
       open.connection.onProgress(() => open.running.mustStop());
-      open.#readConnections.join();
+      open.#connections.join();
       return open;
     } catch (error) {
       machine.close(replica);
@@ -90,7 +91,8 @@ export class OpenDatabase implements ReadUser {
     this.#trace = options.trace;
     this.#replica = replica;
     this.#term = term;
-    this.#readConnections = shared.readConnectionsOf(replica);
+    this.#connections = shared.connectionsOf(replica);
+    this.lent = new LentConnections(this.#connections, this);
     this.use = shared.useOf(replica);
     this.engine = engine;
     this.format = options.format;
@@ -174,12 +176,6 @@ export class OpenDatabase implements ReadUser {
     const prepared = this.connection.prepare(sql, offset);
     this.connection.takeDependency();
     return prepared;
-  }
-
-  /** Call it before PREPARE compiles a statement: the compiler must know every schema that the client has seen. */
-  catchUp(): void {
-    if (this.#readElsewhere) this.connection.catchUp();
-    this.#readElsewhere = false;
   }
 
   /** Begins a statement that may run at once, as nearly all do. When false, call `begin`. */
@@ -295,7 +291,8 @@ export class OpenDatabase implements ReadUser {
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {
       // Also when the engine has failed: the transactions that it published are part of the database's history.
-      this.#proposeCaptured();
+      this.#proposeCaptured(this.lent.writer);
+      this.lent.giveBackWriter();
       // An explicit transaction that moves to an SQL thread keeps the lock. A single write gives it back there.
       if (!this.threads.moves) this.writeAccess.keepLock(this.connection.writing);
       this.connection.confined = false;
@@ -304,25 +301,13 @@ export class OpenDatabase implements ReadUser {
     }
   }
 
-  /**
-   * Lends a read connection with the statement of exactly this text. Call `endShared` after the statement. Undefined: the
-   * statement must run on the session's own connection. @throws DqliteError when the text cannot be compiled
-   */
-  takeReadConnection(text: string): ReadConnection | undefined {
-    const { customized, autocommit } = this.connection;
-    // The session's settings, temporary tables or open transaction may give the text another meaning.
-    if (customized || !autocommit) return undefined;
-    this.#readElsewhere = true;
-    return this.#readConnections.take(this, text);
-  }
-
   /** The same as `end`, for a read connection. */
   endShared(reader: ReadConnection): void {
     this.#trace?.ran(reader.lent?.statement, this);
     this.running.stop();
     if (!reader.gone) reader.connection.confined = false;
     this.threads.rest(reader.connection);
-    this.#readConnections.giveBack(reader);
+    this.#connections.reads.giveBack(reader);
   }
 
   /** The answer may leave now. When false, wait with `conditions.untilMet`. */
@@ -345,7 +330,7 @@ export class OpenDatabase implements ReadUser {
 
   /** The engine has failed: closes the database without a call into the engine. */
   abandon(): void {
-    this.#readConnections.abandon();
+    this.#connections.abandon();
     this.#release();
   }
 
@@ -375,7 +360,7 @@ export class OpenDatabase implements ReadUser {
 
   #release(): void {
     this.threads.release();
-    this.#readConnections.leave();
+    this.#connections.leave();
     this.texts.close();
     this.writeAccess.keepLock(false);
     this.#shared.machine.close(this.#replica);
@@ -384,16 +369,16 @@ export class OpenDatabase implements ReadUser {
   #propose(transaction: SpeculativeTransaction, command?: Uint8Array): void {
     this.#shared.machine.submit(transaction, this.#trace?.name, command);
     this.conditions.dependOnOwn(transaction.version);
-    if (this.#analyzes) this.#readConnections.renewAt(transaction.version);
+    if (this.#analyzes) this.#connections.analyzed(transaction.version);
     this.#analyzes = false;
   }
 
-  #proposeCaptured(): void {
+  #proposeCaptured(connection: Connection): void {
     for (;;) {
-      const transaction = this.connection.takeCaptured();
+      const transaction = connection.takeCaptured();
       if (transaction === undefined) break;
       this.#propose(transaction);
     }
-    this.dependOn(this.connection.takeDependency());
+    this.dependOn(connection.takeDependency());
   }
 }

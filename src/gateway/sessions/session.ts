@@ -193,14 +193,14 @@ export class Session implements MemoryHolder {
     this.#describes = format === 'described';
     this.#database = OpenDatabase.open(this.shared, {
       ...{ name, format, follows, readOnlyFor, task: this.task, trace: this.trace },
-      client: this.#client,
+      client: this.#client(),
       accepted: () => this.accepted,
       cancelled: () => this.input.cancelled(),
     });
   }
 
   /** A user, or a host when the client has not said who it is: see LongStatement. */
-  get #client(): string {
+  #client(): string {
     const { name, proof } = this.identity;
     return proof === 'nothing' ? this.#output.client.replace(/:\d+$/, '') : name;
   }

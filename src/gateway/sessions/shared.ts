@@ -18,10 +18,12 @@ import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import { StatementCaches } from '../statements/statement-cache.ts';
 import { LeaderWatch } from '../waiting/leader-watch.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
+import { WriteConnection } from '../writes/write-connection.ts';
 import { WriteLock, type WriteLocks } from '../writes/write-lock.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenOptions } from './open-options.ts';
+import { SharedConnections } from './shared-connections.ts';
 
 /** What the owner of the sessions gives to all of them. */
 export interface SharedParts {
@@ -83,7 +85,7 @@ export class Shared {
   readonly times = new RequestTimes();
   readonly #uses = new WeakMap<Replica, DatabaseUse>();
   readonly #writeLocks = new WeakMap<Replica, WriteLocks>();
-  readonly #readConnections = new WeakMap<Replica, ReadConnections>();
+  readonly #connections = new WeakMap<Replica, SharedConnections>();
 
   constructor(parts: SharedParts) {
     const { clock, consensus, limits } = parts;
@@ -160,11 +162,16 @@ export class Shared {
     return use;
   }
 
-  readConnectionsOf(replica: Replica): ReadConnections {
-    let connections = this.#readConnections.get(replica);
+  connectionsOf(replica: Replica): SharedConnections {
+    let connections = this.#connections.get(replica);
     if (connections === undefined) {
-      connections = new ReadConnections(replica.database, this.readConnectionBudget);
-      this.#readConnections.set(replica, connections);
+      const { database } = replica;
+      const { maxCachedStatementsPerWriteConnection: statements } = this.limits;
+      connections = new SharedConnections(
+        new ReadConnections(database, this.readConnectionBudget),
+        new WriteConnection(database, this.statementCaches, statements),
+      );
+      this.#connections.set(replica, connections);
     }
     return connections;
   }

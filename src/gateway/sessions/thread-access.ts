@@ -242,10 +242,9 @@ export class ThreadAccess {
   #remember(statement: Statement, { bound }: ParameterCursor, failed: boolean): void {
     if (statement.readOnly && statement.columnCount > 0) return;
     this.log.add({
-      // Copies: the main thread reuses the memory of requests.
       sql: statement.sql,
-      types: new Uint8Array(bound.types),
-      values: new Uint8Array(bound.values),
+      types: this.log.copyOf(bound.types),
+      values: this.log.copyOf(bound.values),
       circumstances: this.#circumstances,
       counts: this.#counts,
       failed,

@@ -6,6 +6,11 @@ const maxBytes = 16 * 1024 * 1024;
 /** What each statement takes beside its text and its parameters, roughly. */
 const overheadBytes = 300;
 
+/** The memory for the parameters of the first statements. Later blocks grow with the transaction, up to the second size. */
+const blockBytes = { first: 2048, most: 64 * 1024 } as const;
+
+const nothing = new Uint8Array(0);
+
 /**
  * Remembers the statements of an open explicit transaction, so that they can run again on an SQL thread when one of the next
  * statements takes too long.
@@ -13,6 +18,9 @@ const overheadBytes = 300;
 export class TransactionLog {
   #texts: RepeatedText[] = [];
   #bytes = 0;
+  /** Memory for copies, which is free from `#used` on. */
+  #block = nothing;
+  #used = 0;
 
   /** The statements so far, without those that have changed nothing. */
   get texts(): readonly RepeatedText[] {
@@ -33,6 +41,21 @@ export class TransactionLog {
     return this.#bytes;
   }
 
+  /** A copy of parameters for `add`: the main thread reuses the memory of requests. Copies share blocks, because each allocation is slow. */
+  copyOf(bytes: Uint8Array): Uint8Array {
+    if (bytes.length === 0) return nothing;
+    if (bytes.length > blockBytes.first / 2) return new Uint8Array(bytes);
+    if (this.#used + bytes.length > this.#block.length) {
+      const size = Math.min(blockBytes.most, Math.max(blockBytes.first, 2 * this.#block.length));
+      this.#block = new Uint8Array(size);
+      this.#used = 0;
+    }
+    const copy = this.#block.subarray(this.#used, this.#used + bytes.length);
+    copy.set(bytes);
+    this.#used += bytes.length;
+    return copy;
+  }
+
   /** A statement has run in the transaction, or has begun it. */
   add(text: RepeatedText): void {
     this.#texts.push(text);
@@ -44,5 +67,7 @@ export class TransactionLog {
     if (this.#bytes === 0) return;
     this.#texts = [];
     this.#bytes = 0;
+    this.#block = nothing;
+    this.#used = 0;
   }
 }

@@ -87,7 +87,7 @@ export class Access {
     const { user } = attempt;
     const stored = this.#entries.get(user)?.password;
     // A login takes as long for a user who does not exist: the password is compared with that of somebody else.
-    const compared = stored ?? this.#anyPassword;
+    const compared = stored ?? this.#anyPassword();
     if (compared === undefined) return 'wrong';
     // All users who do not exist count as one name. So invented names give no more attempts.
     const known = { ...attempt, client: networkOf(client), user: stored === undefined ? '' : user };
@@ -106,7 +106,7 @@ export class Access {
     return verdict === 'later' || verdict === 'crowded' ? 'later' : 'wrong';
   }
 
-  get #anyPassword(): PasswordHash | undefined {
+  #anyPassword(): PasswordHash | undefined {
     for (const { password } of this.#entries.values()) if (password !== undefined) return password;
     return undefined;
   }

@@ -40,7 +40,7 @@ export class AnswerGroup {
     const isAlone = member === this.#last;
     this.#last = member;
     const isFirst = this.#members.length === 0;
-    if (isAlone || sizeBytes > mostBytes || (!isFirst && this.#isOld)) {
+    if (isAlone || sizeBytes > mostBytes || (!isFirst && this.#isOld())) {
       this.send();
       return false;
     }
@@ -49,7 +49,7 @@ export class AnswerGroup {
     return true;
   }
 
-  get #isOld(): boolean {
+  #isOld(): boolean {
     return this.#clock.now() - this.#beganAt >= longestWaitMs;
   }
 

@@ -50,7 +50,7 @@ export class ClientConnections {
       const before = receivedCount;
       receivedCount = 0;
       for (const connection of this.#open) receivedCount += connection.receivedCount;
-      if (receivedCount !== before || this.#busy) activeAt = now;
+      if (receivedCount !== before || this.#busy()) activeAt = now;
       return now - activeAt >= QUIET_MS;
     }, deadline);
   }
@@ -58,10 +58,10 @@ export class ClientConnections {
   /** Reads no more requests. Resolves when all requests that were read are answered, or at `deadline`. */
   async finishRequests(deadline: number): Promise<void> {
     for (const connection of this.#open) connection.stopReading();
-    await until(() => !this.#busy, deadline);
+    await until(() => !this.#busy(), deadline);
   }
 
-  get #busy(): boolean {
+  #busy(): boolean {
     return this.#parts.gateway.busySessionCount > 0;
   }
 }

@@ -22,11 +22,11 @@ export class Backlog {
 
   /** Resolves when at most half of the limit is left. */
   untilLow(): Promise<void> {
-    if (this.#isLow) return Promise.resolve();
+    if (this.#isLow()) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  get #isLow(): boolean {
+  #isLow(): boolean {
     return this.#bytes <= this.#limitBytes / 2;
   }
 
@@ -39,7 +39,7 @@ export class Backlog {
 
   remove(bytes: number): void {
     this.#bytes -= bytes;
-    if (!this.#isLow) return;
+    if (!this.#isLow()) return;
     for (const resolve of this.#waiting.splice(0)) resolve();
     if (!this.#paused) return;
     this.#paused = false;

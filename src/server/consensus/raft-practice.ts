@@ -57,7 +57,7 @@ export class RaftPractice {
       await nextTurn();
       await driver.start();
     }
-    for (let seconds = 0; this.#leader.transition?.ready !== true; seconds++) {
+    for (let seconds = 0; this.#leader().transition?.ready !== true; seconds++) {
       if (seconds > 100) throw new Error('no imaginary server leads');
       // New code takes long. Without this the first appends of the real server would seem slow.
       await nextTurn();
@@ -68,17 +68,17 @@ export class RaftPractice {
 
   /** Commits some entries. */
   async commit(): Promise<void> {
-    const { term = 0 as Term } = this.#leader.transition ?? {};
+    const { term = 0 as Term } = this.#leader().transition ?? {};
     const proposals = Array.from({ length: batch }, () => ({
       ticket: ++this.#lastTicket,
       command,
     }));
     const wanted = this.#committed + batch;
-    this.#leader.request({ type: 'propose', term, proposals });
+    this.#leader().request({ type: 'propose', term, proposals });
     await this.#settle(() => this.#committed >= wanted);
   }
 
-  get #leader(): Driver {
+  #leader(): Driver {
     const [first] = this.#drivers;
     if (first === undefined) throw new Error('there is a first server');
     return first;

@@ -82,7 +82,7 @@ export class DiskHealth {
   async run(): Promise<void> {
     while (!this.#stopped && this.#parts.slowForMs > 0) {
       await this.#pause();
-      if (!this.#leads) this.#slowCount = 0;
+      if (!this.#leads()) this.#slowCount = 0;
       else if (this.#parts.clock.now() >= this.#pausedUntil) await this.#measure();
     }
   }
@@ -92,7 +92,7 @@ export class DiskHealth {
     this.#wake?.();
   }
 
-  get #leads(): boolean {
+  #leads(): boolean {
     const { state, ready, transferring } = this.#parts.consensus.latest;
     return !this.#stopped && state === 'leader' && ready && !transferring;
   }
@@ -101,7 +101,7 @@ export class DiskHealth {
     const { clock, electionTimeoutMs, logger, status } = this.#parts;
     try {
       const { raft, appendMs } = await status();
-      if (raft === undefined || !this.#leads) return;
+      if (raft === undefined || !this.#leads()) return;
       // Nothing was written since the last measurement, so there is no news of the disk.
       if (appendMs !== undefined && appendMs === this.#lastAppendMs) return;
       this.#lastAppendMs = appendMs;

@@ -41,20 +41,20 @@ export class Fingerprints {
 
   constructor(parts: FingerprintParts) {
     this.#parts = parts;
-    this.#interval = this.#present;
+    this.#interval = this.#present();
   }
 
   /** Call this after each entry that was applied. */
   applied(index: number): void {
     if (index % fingerprintStep !== 0 || this.#parts.intervalMs === 0) return;
-    const interval = this.#present;
+    const interval = this.#present();
     if (interval === this.#interval || this.#isTaking) return;
     this.#interval = interval;
     void this.#take(index);
   }
 
   /** The number of the present interval. */
-  get #present(): number {
+  #present(): number {
     return Math.floor(this.#parts.wallClockMs() / this.#parts.intervalMs);
   }
 

@@ -77,7 +77,7 @@ export class RoleManager {
   /** Runs until `stop`. Never rejects. */
   async run(): Promise<void> {
     while (!this.#stopped) {
-      const changed = this.#leads && (await this.#round());
+      const changed = this.#leads() && (await this.#round());
       if (!changed) await this.#pause();
     }
   }
@@ -93,7 +93,7 @@ export class RoleManager {
     this.wake();
   }
 
-  get #leads(): boolean {
+  #leads(): boolean {
     const { state, ready, transferring } = this.#parts.consensus.latest;
     return !this.#stopped && state === 'leader' && ready && !transferring;
   }
@@ -106,7 +106,7 @@ export class RoleManager {
     try {
       await Promise.all(servers.map((server) => this.#poll(server)));
       const raft = await this.#parts.status();
-      if (raft === undefined || !this.#leads) return false;
+      if (raft === undefined || !this.#leads()) return false;
       const members = raft.configuration.servers.map((server) => this.#view(server, raft));
       const change = nextRoleChange(members, self, targets);
       return change === undefined ? await this.#forget(members) : await this.#make(change);
@@ -221,7 +221,7 @@ export class RoleManager {
     this.#wake = undefined;
     this.#woken = false;
     // The answers are out of date when this server leads again.
-    if (!this.#leads) this.#polls.clear();
+    if (!this.#leads()) this.#polls.clear();
   }
 }
 

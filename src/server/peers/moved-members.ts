@@ -96,7 +96,7 @@ export class MovedMembers {
   }
 
   /** Whether this server should have a leader, and has none. The leader does not talk to spares. */
-  get #isLost(): boolean {
+  #isLost(): boolean {
     const { id } = this.#parts.self;
     const { role = 'spare' } = this.#members.find((member) => member.id === id) ?? {};
     return !this.#closed && !this.#isLed && role !== 'spare' && this.cluster !== undefined;
@@ -106,9 +106,9 @@ export class MovedMembers {
     if (this.#searching) return;
     this.#searching = true;
     const { clock, limits, listed, self } = this.#parts;
-    while (this.#isLost) {
+    while (this.#isLost()) {
       await new Promise<void>((resolve) => void clock.after(limits.searchIntervalMs, resolve));
-      if (!this.#isLost) break;
+      if (!this.#isLost()) break;
       const others = (await listed()).filter((address) => address !== self.address);
       await Promise.all(others.map((address) => this.#look(address)));
     }

@@ -169,11 +169,11 @@ export class PeerAdmission {
    * Asks the known members for their members, and then the leader that they name. Refuses newcomers unknown to the leader.
    */
   async #askMembers(): Promise<void> {
-    const unknown = this.#unknown;
+    const unknown = this.#unknown();
     if (unknown.length === 0) return;
     this.#named = new Map();
     const leaders = await Promise.all(this.#others().map((address) => this.#askMember(address)));
-    if (this.#unknown.length === 0) return;
+    if (this.#unknown().length === 0) return;
     if (leaders.every((leader) => leader === undefined)) {
       this.#noLeaderSince ??= this.#askedAt;
       return;
@@ -194,7 +194,7 @@ export class PeerAdmission {
     const members = await this.#question('members', address);
     if (members === undefined) return undefined;
     this.#learn(members);
-    return this.#unknown.length > 0 ? this.#question('leader', address) : undefined;
+    return this.#unknown().length > 0 ? this.#question('leader', address) : undefined;
   }
 
   /** Remembers the members that another server names, and decides about newcomers with them. */
@@ -210,7 +210,7 @@ export class PeerAdmission {
    * address in CONNECT differs from their address in the configuration.
    */
   async #askNewcomer(): Promise<void> {
-    const othersCannotTell = this.#knowsNoServer || this.#foundNoLeaderForLong;
+    const othersCannotTell = this.#knowsNoServer() || this.#foundNoLeaderForLong();
     const newcomer = [...this.#waiting.values()].find(
       ({ sender }) => othersCannotTell || this.#isKnown(sender),
     );
@@ -249,15 +249,15 @@ export class PeerAdmission {
   }
 
   /** Waiting newcomers that are not among the known members. */
-  get #unknown(): Newcomer[] {
+  #unknown(): Newcomer[] {
     return [...this.#waiting.values()].filter(({ sender }) => !this.#isKnown(sender));
   }
 
-  get #knowsNoServer(): boolean {
+  #knowsNoServer(): boolean {
     return this.#parts.join.length === 0 && this.#place?.configuration.servers.length === 0;
   }
 
-  get #foundNoLeaderForLong(): boolean {
+  #foundNoLeaderForLong(): boolean {
     const { clock, limits } = this.#parts;
     return clock.now() - (this.#noLeaderSince ?? clock.now()) >= limits.patienceMs;
   }

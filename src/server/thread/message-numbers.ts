@@ -6,6 +6,8 @@ import type { AppliedBatch, FromRaft, ProposeBatch, ToRaft } from './thread-mess
 
 const kinds = { propose: 1, applied: 2, apply: 3 } as const;
 
+const noData = new ArrayBuffer(0);
+
 /**
  * Writes the messages that every write needs as numbers, for one direction of the channel. Both ends see the same messages
  * in the same order. So a batch of proposals does not name its memory when it is that of the batch before.
@@ -133,5 +135,5 @@ function decodeApplied(next: () => number): AppliedBatch {
     tickets.push(next());
     sizes.push(0);
   }
-  return { type: 'apply', firstIndex, terms, types, tickets, sizes, data: new ArrayBuffer(0) };
+  return { type: 'apply', firstIndex, terms, types, tickets, sizes, data: noData };
 }

@@ -109,7 +109,7 @@ class RaftWorker {
     this.#watch = new MainThreadWatch({
       clock: nodeClock,
       limitMs,
-      leads: () => this.#leads,
+      leads: () => this.#leads(),
       ask: () => channel.post({ type: 'areYouThere' }),
       answers: () => Atomics.load(answers, 0),
       activity: mainThreadActivity,
@@ -122,7 +122,7 @@ class RaftWorker {
     this.#end.node.driver.rest();
   }
 
-  get #leads(): boolean {
+  #leads(): boolean {
     return this.#end.node.driver.transition?.state === 'leader';
   }
 
@@ -137,7 +137,7 @@ class RaftWorker {
     driver.request({ type: 'transfer', ticket: 0 as Ticket, to: undefined });
     const endAt = nodeClock.now() + limitMs / 5;
     const end = (): void => {
-      if (this.#leads && nodeClock.now() < endAt) nodeClock.after(HANDOVER_CHECK_MS, end);
+      if (this.#leads() && nodeClock.now() < endAt) nodeClock.after(HANDOVER_CHECK_MS, end);
       else process.kill(process.pid, 'SIGKILL');
     };
     end();

@@ -53,7 +53,7 @@ export class ThreadRequests implements RaftRequests {
     this.#clock = clock;
     this.#lease = lease;
     channel.beforeFlush = () => {
-      if (this.#mayLeave) this.#closeBatch();
+      if (this.#mayLeave()) this.#closeBatch();
     };
   }
 
@@ -93,7 +93,7 @@ export class ThreadRequests implements RaftRequests {
   }
 
   /** Another batch may leave. */
-  get #mayLeave(): boolean {
+  #mayLeave(): boolean {
     const [oldest] = this.#underWay;
     if (oldest === undefined) return true;
     const isBusy = this.#statements - oldest.statements >= MANY_STATEMENTS;
@@ -103,27 +103,27 @@ export class ThreadRequests implements RaftRequests {
   #closeBatch(): void {
     const proposeGathered = this.#proposeGathered;
     this.#proposeGathered = undefined;
-    if (this.#waiting > 0) this.#wasAlone = this.#gathered === 1 && this.#underWay.length === 0;
+    if (this.#waiting() > 0) this.#wasAlone = this.#gathered === 1 && this.#underWay.length === 0;
     this.#gathered = 0;
     proposeGathered?.();
     if (this.#proposals.length === 0) return;
     this.#channel.add(batchProposals(this.#proposalTerm, this.#proposals));
-    this.#underWay.push({ last: this.#lastProposal, statements: this.#statements });
+    this.#underWay.push({ last: this.#lastProposal(), statements: this.#statements });
     this.#proposals = [];
   }
 
-  get #lastProposal(): Ticket {
+  #lastProposal(): Ticket {
     return this.#proposals.at(-1)?.ticket ?? 0;
   }
 
   /** How many transactions wait for the next batch. */
-  get #waiting(): number {
+  #waiting(): number {
     return this.#proposals.length + this.#gathered;
   }
 
   #gather(): void {
-    const count = this.#waiting;
-    if (count === 0 || !this.#mayLeave) return;
+    const count = this.#waiting();
+    if (count === 0 || !this.#mayLeave()) return;
     if (this.#gathering !== undefined) return;
     this.#gathering = { since: this.#clock.now(), count };
     if (this.#underWay.length === 0 && this.#wasAlone) this.#send();
@@ -133,7 +133,7 @@ export class ThreadRequests implements RaftRequests {
   #sendOrGatherOn(): void {
     const gathering = this.#gathering;
     assert(gathering !== undefined, 'a batch gathers');
-    const count = this.#waiting;
+    const count = this.#waiting();
     const waits = this.#underWay.length > 0 && this.#clock.now() - gathering.since < GATHER_MS;
     if (waits && count > gathering.count) {
       gathering.count = count;

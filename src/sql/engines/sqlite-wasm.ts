@@ -26,14 +26,11 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
   const wasm = new WebAssembly.Memory({ initial: initialPages, maximum: maximumPages });
   const memory = new WasmMemory(wasm, maximumPages * 65_536);
   const { exports } = new WebAssembly.Instance(module, importsFor(module, wasm, memory, host));
-  // The loop below checks the names. The types are right for the version of the package that package.json names.
-  const call = exports as unknown as SqliteApi & WideApi;
-  for (const name of [...apiNames, ...wideNames]) {
-    assert(typeof call[name] === 'function', `the build has ${name}`);
-  }
+  // `functionsOf` checks the names. The types are right for the version of the package that package.json names.
+  const call = functionsOf(exports, [...apiNames, ...wideNames]) as SqliteApi & WideApi;
   memory.useAllocator(call.sqlite3_malloc, call.sqlite3_free);
   call.__wasm_call_ctors();
-  const { __indirect_function_table: table } = call;
+  const table = exports.__indirect_function_table as WebAssembly.Table;
   const stackGuard = new StackGuard({
     memory,
     table,
@@ -74,6 +71,12 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
   };
 }
 
+/** V8 keeps the many exports in a hash table, and would search it for each call. A small object has a fixed layout. */
+function functionsOf(exports: WebAssembly.Instance['exports'], names: readonly string[]): object {
+  for (const name of names) assert(typeof exports[name] === 'function', `the build has ${name}`);
+  return Object.fromEntries(names.map((name) => [name, exports[name]]));
+}
+
 const wideNames = [
   '__wasm_call_ctors',
   '_emscripten_stack_alloc',
@@ -90,7 +93,6 @@ const wideNames = [
 ] as const;
 
 interface WideApi {
-  readonly __indirect_function_table: WebAssembly.Table;
   __wasm_call_ctors(): void;
   _emscripten_stack_alloc(sizeBytes: number): number;
   _emscripten_stack_restore(pointer: number): void;

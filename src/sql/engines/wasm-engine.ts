@@ -28,8 +28,10 @@ export class WasmEngine implements Engine {
     this.#core = new SqliteCore(build, host, this.#limits);
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
+    const session = settingsFor(build, cachePages, hasLongStatements);
     this.#settings = {
-      session: settingsFor(build, cachePages, hasLongStatements),
+      session,
+      writer: session,
       // SQLite itself refuses writes on a read connection.
       reader: `${settingsFor(build, readerCachePages, hasLongStatements)};PRAGMA query_only=ON`,
     };
