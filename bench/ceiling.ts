@@ -46,8 +46,8 @@ const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '1' },
-    // Servers get faster during their first seconds.
-    'warm-up-seconds': { type: 'string', default: '3' },
+    // Servers get faster until V8 has compiled their code. cold.ts measures the time before that.
+    'warm-up-seconds': { type: 'string', default: '20' },
     cells: { type: 'string', default: cells.map(nameOf).join() },
     'entry-bytes': { type: 'string', default: '0' },
   },

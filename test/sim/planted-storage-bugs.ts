@@ -53,7 +53,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/storage/raft-store.ts',
     patches: [
       {
-        find: '    if (truncateFrom !== undefined) await this.#log.truncate(truncateFrom);\n',
+        find: '    if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);\n',
         replace: '',
       },
     ],
@@ -79,9 +79,9 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/storage/raft-store.ts',
     patches: [
       {
-        find: '    await this.space.patiently(() => this.#publish(meta, stored));\n    await this.#log.restart((meta.index + 1) as Index);\n',
+        find: '    await this.space.patiently(() => this.#publish(meta, stored));\n    await this.#log().restart((meta.index + 1) as Index);\n',
         replace:
-          '    await this.#log.restart((meta.index + 1) as Index);\n    await this.space.patiently(() => this.#publish(meta, stored));\n',
+          '    await this.#log().restart((meta.index + 1) as Index);\n    await this.space.patiently(() => this.#publish(meta, stored));\n',
       },
     ],
     why: 'a crash in between leaves neither: the server loses entries that it has confirmed',
@@ -91,9 +91,9 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     patches: [
       { find: '    if (vote) await this.#storeVote(vote);\n', replace: '' },
       {
-        find: '    if (entries.length > 0) await this.#log.append(entries);\n',
+        find: '    if (entries.length > 0) await this.#log().append(entries);\n',
         replace:
-          '    if (entries.length > 0) await this.#log.append(entries);\n    if (vote) await this.#storeVote(vote);\n',
+          '    if (entries.length > 0) await this.#log().append(entries);\n    if (vote) await this.#storeVote(vote);\n',
       },
     ],
     why: 'a crash between the two writes leaves entries of a term that the server does not know',
