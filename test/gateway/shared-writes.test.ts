@@ -66,6 +66,16 @@ t.test('after a shared write the connection of the session knows the new schema'
   t.equal(await one.query(other, 6), '106');
 });
 
+t.test('a trigger that is gone does not let writes fail on the write connection', async (t) => {
+  const [one, two] = await writing(observed());
+  const update = 'UPDATE t SET b = b + 10';
+  for (const client of [one, two, one]) await client.exec(update);
+  await two.exec('CREATE TRIGGER broken AFTER INSERT ON t BEGIN DELETE FROM missing; END');
+  await one.exec(update);
+  await two.exec('DROP TRIGGER broken');
+  t.equal(await one.exec(insert, 5), 'result 5 1');
+});
+
 t.test('a session with PRAGMA query_only cannot write through the write connection', async (t) => {
   const [one] = await writing(observed());
   await one.exec('PRAGMA query_only = ON');

@@ -42,7 +42,7 @@ export class WriteConnection {
   readonly #known = new WeakMap<Statement, Known>();
   #open: { readonly connection: Connection; readonly texts: StatementCache } | undefined;
   #lent: LentWrite | undefined;
-  /** The session of the last plain write. */
+  /** The session of the last write that could have run here. */
   #lastUser: WriteUser | undefined;
   /** Whether that write has run here. */
   #ranLast = false;
@@ -114,6 +114,8 @@ export class WriteConnection {
     if (text === undefined) return undefined;
     // The session's own connection would notice a new schema during this write. Its later statements rely on that.
     user.connection.catchUp();
+    // SQLite does not look for a newer schema when it cannot compile a trigger. The write would then fail for all sessions.
+    this.#open?.connection.catchUp();
     let statement = this.#open?.texts.take(text);
     known.misses = statement === undefined ? known.misses + 1 : 0;
     // Many statements run only once, and others do not stay in the cache. So only the misses 2, 4, 8 and so on compile.
