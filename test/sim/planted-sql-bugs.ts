@@ -110,7 +110,8 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/gateway/writes/write-access.ts',
     patches: [{ find: 'if (pages.has(page) || ++count', replace: 'if (++count' }],
     why: 'its pages replace those of the others, and rows are lost',
-    step: 545,
+    // Few seeds meet this bug, and this one does. When the code changes, look for another one among the multiples of 10.
+    step: 1280,
     within: 4,
   },
   'an SQL thread does not repeat the statements of the transaction': {
