@@ -28,7 +28,7 @@ const commitFlag: Kind<boolean> = {
   sample: (random) => random.int(0, 1) === 1,
 };
 
-/** So few pages are copied one by one: to find their neighbours would take longer. */
+/** A command with at most this many pages copies them one by one. To look for neighbours in memory would take longer. */
 const fewPages = 8;
 
 const pages: Kind<readonly Page[]> = {

@@ -37,7 +37,8 @@ export const uint64: Kind<bigint> = {
   name: 'uint64',
   write(to, value) {
     const at = to.take(8);
-    // A view costs more than the rest of a small command. Buffer's own method makes several BigInts, and throws for a value that does not fit.
+    // Each new command has a zero, and needs no DataView for it: the number 0.0 has eight zero bytes.
+    // Buffer's own method makes several BigInts, and throws for a value that does not fit.
     if (value === 0n) to.bytes.writeDoubleLE(0, at);
     else if (BigInt.asUintN(64, value) === value) to.view.setBigUint64(at, value, true);
     else to.bytes.writeBigUInt64LE(value, at);

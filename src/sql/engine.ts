@@ -41,7 +41,7 @@ export class EngineBroken extends Error {
 export { storageClass };
 export type StorageClass = (typeof storageClass)[keyof typeof storageClass];
 
-/** Who uses an SQL connection. `session`: one session. `reader` and `writer`: all sessions of a database, for plain reads and writes. */
+/** The purpose of an SQL connection. `session`: one session owns it. `reader` and `writer`: all sessions of a database share it, for plain reads and writes. */
 export type ConnectionUse = 'session' | 'reader' | 'writer';
 
 /** What `changes()`, `total_changes()` and `last_insert_rowid()` return. */

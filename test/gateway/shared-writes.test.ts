@@ -164,7 +164,7 @@ const schema = `CREATE TABLE t (a INTEGER PRIMARY KEY, b UNIQUE, c DEFAULT (last
   CREATE TABLE notes (a, b);
   CREATE VIRTUAL TABLE boxes USING rtree(id, low, high)`;
 
-/** Each has one parameter. */
+/** The usual statements of the four sessions. Each has one parameter. */
 const frequent = [
   insert,
   'INSERT OR REPLACE INTO t(b) VALUES (?)',
@@ -182,7 +182,7 @@ const frequent = [
   'BEGIN; INSERT INTO notes VALUES (1, ?); COMMIT',
 ];
 
-/** A fifth session runs them. */
+/** Changes of the schema and of the statistics. A fifth session runs them. */
 const rare = [
   'CREATE TRIGGER noting AFTER INSERT ON t BEGIN INSERT INTO notes VALUES (total_changes(), changes()); END',
   'DROP TRIGGER noting',
@@ -191,7 +191,7 @@ const rare = [
   'ANALYZE',
 ];
 
-/** They change the connection of a session for ever. */
+/** Statements that change the connection of a session for ever. */
 const lasting = [
   'PRAGMA foreign_keys = OFF',
   'PRAGMA ignore_check_constraints = ON',

@@ -20,7 +20,7 @@ export interface LentWrite {
   readonly text: string;
 }
 
-/** What is known about a statement of a session. */
+/** The write connection's notes on one statement of a session. */
 interface Known {
   /** Undefined: the statement is no plain write. */
   text: string | undefined;
@@ -44,7 +44,7 @@ export class WriteConnection {
   #lent: LentWrite | undefined;
   /** The session of the last write that could have run here. */
   #lastUser: WriteUser | undefined;
-  /** Whether that write has run here. */
+  /** The last write of `#lastUser` has run on the write connection. */
   #ranLast = false;
   /** The SQL connection has to be replaced before the next write. */
   #isOld = false;
@@ -99,7 +99,7 @@ export class WriteConnection {
     open?.connection.close();
   }
 
-  /** The same without a call into the engine, which has failed. */
+  /** Forgets the SQL connection without a call into the engine, which may have failed. */
   abandon(): void {
     this.#open?.texts.close();
     this.#open = undefined;
@@ -159,7 +159,7 @@ function isPlainWrite({ columnCount, connectionBound }: Statement): boolean {
   return columnCount === 0 && !connectionBound;
 }
 
-/** From 2 on. */
+/** True for 2, 4, 8 and so on, but not for 1. */
 function isPowerOfTwo(number: number): boolean {
   return number > 1 && (number & (number - 1)) === 0;
 }
