@@ -1,0 +1,28 @@
+import t from 'tap';
+import { TransactionLog } from '../../src/gateway/statements/transaction-log.ts';
+
+t.test('copies of parameters keep their bytes, also after the transaction has ended', (t) => {
+  const log = new TransactionLog();
+  const sizes = Array.from({ length: 200 }, (_, i) => (i * 37) % 1200);
+  const copies = sizes.map((size, i) => {
+    const request = new Uint8Array(size).fill(i + 1);
+    const copy = log.copyOf(request);
+    log.add({
+      sql: request,
+      types: copy,
+      values: copy,
+      circumstances: undefined,
+      counts: undefined,
+      failed: false,
+    });
+    request.fill(0);
+    // An SQL thread may still need the statements of a transaction that has moved.
+    if (i === 100) log.clear();
+    return copy;
+  });
+  const wrong = copies.filter(
+    (copy, i) => copy.length !== sizes[i] || copy.some((byte) => byte !== i + 1),
+  );
+  t.equal(wrong.length, 0);
+  t.end();
+});
