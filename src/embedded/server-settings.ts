@@ -161,8 +161,8 @@ export interface ServerSettings {
   readonly forgetAfter?: number;
   /**
    * Followers that a commit does not need get new entries this often, in milliseconds; 0: at once.
-   * A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to this time longer.
-   * Default: `10`
+   * A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to a fifth of this time longer.
+   * Default: `50`
    */
   readonly followerBatchInterval?: number;
   /**

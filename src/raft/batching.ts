@@ -1,4 +1,4 @@
-import { after, type Core, type Leader, servers } from './core.ts';
+import { after, type Core, forever, type Leader, servers } from './core.ts';
 import type { Progress } from './progress.ts';
 import { majority } from './quorum.ts';
 import type { Instant } from './types.ts';
@@ -8,6 +8,9 @@ import type { Instant } from './types.ts';
  * entries of `batchIntervalMs` in one message, and writes them with one sync. For Raft this is the same as a slower network. See
  * docs/decisions/0055-batches-for-late-followers.md.
  */
+
+/** When no commit has happened for this part of the interval, a server of the majority may have stalled: then the other followers get the entries. */
+const stalledShare = 1 / 5;
 
 /** Whether the other servers commit without this follower. Ask when it has acknowledged new entries, before `advanceCommit`. */
 export function isNotNeeded(core: Core, leader: Leader, progress: Progress): boolean {
@@ -28,12 +31,24 @@ function isMajorityWithout(core: Core, leader: Leader, left: Progress): boolean 
   return prompt >= majority(voters);
 }
 
+/** Notes since when entries wait for the next commit. Call it after each event, before `waitsForBatch`. */
+export function watchCommits({ commitIndex, log, now }: Core, leader: Leader): void {
+  if (commitIndex === log.lastIndex) leader.waitsSince = forever;
+  else if (leader.waitsSince === forever || commitIndex > leader.watchedCommit) {
+    leader.waitsSince = now;
+  }
+  leader.watchedCommit = commitIndex;
+}
+
 /** Whether new entries for this follower wait for its next batch. If so, `leader.batchAt` is not later than that batch. */
 export function waitsForBatch(core: Core, leader: Leader, progress: Progress): boolean {
   if (!progress.getsBatches || progress.next > core.log.lastIndex) return false;
   // A change of the members or of the leader waits for certain followers.
   if (leader.change !== undefined || leader.transfer !== undefined) return false;
-  const dueAt = after(progress.sentAllAt, core.options.batchIntervalMs);
+  const { batchIntervalMs } = core.options;
+  const { sentAllAt } = progress;
+  const stalledAt = Math.max(leader.waitsSince, sentAllAt) + stalledShare * batchIntervalMs;
+  const dueAt = Math.min(after(sentAllAt, batchIntervalMs), stalledAt);
   if (core.now >= dueAt) return false;
   leader.batchAt = Math.min(leader.batchAt, dueAt) as Instant;
   return true;

@@ -129,6 +129,9 @@ export interface Leader {
   beatAt: Instant;
   /** When a follower gets the next batch of entries that wait for it (batching.ts). */
   batchAt: Instant;
+  /** Since when entries wait for the commit after `watchedCommit`; Infinity when all are committed (batching.ts). */
+  waitsSince: Instant;
+  watchedCommit: Index;
   /** Until this instant no other server can be elected, and this server can answer reads from its own state. */
   leaseUntil: Instant;
 }

@@ -137,10 +137,13 @@ function appendNew(core: Core, entries: readonly Entry[]): boolean {
   return true;
 }
 
+/** After a read the leader sends each entry at once for this time. The first read after that may wait for a batch (batching.ts). */
+const readersRememberedMs = 60_000;
+
 /** Remembers that this entry is committed. The ticket is done at once: a read waits until the entry is applied. */
 export function onCommitted(core: Core, ticket: Ticket, entry: EntryName): void {
   core.outbox.done(ticket, entry.index);
-  core.hasReadersUntil = after(core.now, core.options.electionTimeoutMs);
+  core.hasReadersUntil = after(core.now, readersRememberedMs);
   if (entry.index > (core.heardCommitted?.index ?? core.commitIndex)) core.heardCommitted = entry;
 }
 

@@ -43,6 +43,8 @@ export function becomeLeader(core: Core): void {
     heardOfFullDisk: false,
     beatAt: core.now,
     batchAt: forever,
+    waitsSince: forever,
+    watchedCommit: core.commitIndex,
     leaseUntil: never,
   };
   appendEntry(core, 'barrier', Buffer.alloc(8));

@@ -16,7 +16,7 @@ export interface RaftOptions {
   readonly promiseMs: number;
   /** How often an idle leader sends a message to each follower. */
   readonly heartbeatMs: number;
-  /** A follower that commits do not wait for gets entries at most this often (batching.ts). 0: all followers get each entry at once. */
+  /** A follower that commits do not wait for gets entries this often, unless commits stall (batching.ts). 0: all followers get each entry at once. */
   readonly batchIntervalMs: number;
   /** How often a server that has started asks whether another one leads (inquiry.ts). Infinity: never. */
   readonly inquiryMs: number;

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.ts';
-import { isNotNeeded, waitsForBatch } from './batching.ts';
+import { isNotNeeded, waitsForBatch, watchCommits } from './batching.ts';
 import {
   after,
   becomeFollower,
@@ -53,6 +53,7 @@ export function fed(core: Core, leader: Leader): { server: Server; progress: Pro
 /** Sends entries to all followers that can take more. With `heartbeat` each follower gets at least one message. */
 export function replicate(core: Core, leader: Leader, heartbeat: boolean): void {
   leader.batchAt = forever;
+  watchCommits(core, leader);
   for (const { server, progress } of fed(core, leader)) {
     if (!heartbeat && waitsForBatch(core, leader, progress)) continue;
     let sent = false;

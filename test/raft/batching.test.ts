@@ -45,11 +45,24 @@ t.test('a majority of the voters gets each entry at once', async (t) => {
   t.same(clusterOf('2 batchIntervalMs=10').receivers('propose 1 b'), [2]);
 });
 
-t.test('when the quick follower fails, only one write waits for the next batch', async (t) => {
+t.test('when the quick follower fails, one write waits for a fifth of the interval', async (t) => {
   const { run, receivers } = clusterOf(three);
   t.match(run('crash 2', 'propose 1 b', 'stabilize', 'status'), /1: leader .* commit=3/);
-  t.match(run('advance 10', 'stabilize', 'status'), /1: leader .* commit=4/);
+  t.same(receivers('advance 1'), []);
+  t.same(receivers('advance 1'), [3]);
+  t.match(run('stabilize', 'status'), /1: leader .* commit=4/);
   t.same(receivers('propose 1 c'), [2, 3]);
+});
+
+t.test('entries that always wait are no stall as long as others are committed', async (t) => {
+  const { run, receivers } = clusterOf(three);
+  run('propose 1 b');
+  for (let ms = 1; ms < 10; ms++) {
+    // The answer of server 2 is on its way while the next entry comes.
+    run('write 1', 'deliver to=2', 'write 2', 'propose 1 c', 'deliver to=1');
+    t.same(receivers('advance 1'), [], `after ${ms} ms`);
+  }
+  t.same(receivers('advance 1'), [3]);
 });
 
 t.test('a late follower gets no batches when the others are no majority any more', async (t) => {
@@ -69,7 +82,9 @@ t.test('a follower gets each entry at once as long as its clients read', async (
   run('propose 1 b', 'stabilize', 'committed 3 4 2', 'advance 10', 'stabilize');
   t.same(receivers('propose 1 c'), [2, 3]);
   run('live 5000', 'propose 1 d', 'stabilize');
-  t.same(receivers('propose 1 e'), [2]);
+  t.same(receivers('propose 1 e'), [2, 3], 'also when they read seldom');
+  run('live 60000', 'propose 1 f', 'stabilize');
+  t.same(receivers('propose 1 g'), [2]);
 });
 
 t.test('a handover does not wait for the next batch', async (t) => {

@@ -1,48 +1,102 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
 import type { Applied } from '../../src/raft/events.ts';
-import { RemoteMachine } from '../../src/server/thread/remote-machine.ts';
-import type { SnapshotBorrower, SnapshotLender } from '../../src/server/thread/snapshot-stream.ts';
-import type { ThreadChannel } from '../../src/server/thread/thread-channel.ts';
+import { NodeEnd, type RemoteNodeParts } from '../../src/server/thread/node-end.ts';
+import { SharedLease } from '../../src/server/thread/shared-lease.ts';
+import { ThreadChannel } from '../../src/server/thread/thread-channel.ts';
 import {
   type FromRaft,
   type ToRaft,
   unbatchApplied,
 } from '../../src/server/thread/thread-messages.ts';
+import { VirtualClock } from '../sim/virtual-clock.ts';
 
-t.test('the entries of a long log travel in parts, in their order', (t) => {
-  const waiting: FromRaft[] = [];
-  const sent: FromRaft[][] = [];
-  const add = (message: FromRaft): void => void waiting.push(message);
-  const flush = (): void => void sent.push(waiting.splice(0));
-  const channel = { post: add, postLater: add, flush } as unknown as ThreadChannel<
-    FromRaft,
-    ToRaft
-  >;
-  let handedOut = 0;
-  const count = (bytes: number): void => {
-    handedOut += bytes;
+const term = 1 as Term;
+const mebibyte = 1024 * 1024;
+
+function entryOf(index: number, sizeBytes = 8, ticket?: number): Applied {
+  const data = Buffer.alloc(sizeBytes, index);
+  return { entry: { index: index as Index, term, type: 'command', data }, ticket };
+}
+
+/** The end of the channel on the Raft thread, and all messages that it has sent. */
+function bench() {
+  const clock = new VirtualClock();
+  const sent: FromRaft[] = [];
+  const port = {
+    postMessage: (letter: unknown) => {
+      sent.push(...(letter as { readonly batch: readonly FromRaft[] }).batch);
+    },
+    on: () => {},
   };
-  const unused = undefined as unknown as SnapshotLender & SnapshotBorrower;
-  const machine = new RemoteMachine(channel, unused, unused, count);
-  const sizeBytes = 1024 * 1024;
-  const entries = Array.from({ length: 20 }, (_, at): Applied => {
-    const data = Buffer.alloc(sizeBytes, at);
-    const entry = { index: (at + 5) as Index, term: 1 as Term, type: 'command' as const, data };
-    return { entry, ticket: undefined };
+  const handedOut: number[] = [];
+  const createNode = (parts: RemoteNodeParts) => ({
+    parts,
+    driver: { request: () => {} },
+    handedOut: (bytes: number) => void handedOut.push(bytes),
+    applied: () => {},
   });
+  const channel = new ThreadChannel<FromRaft, ToRaft>(port, clock);
+  const end = new NodeEnd(channel, new SharedLease(clock), createNode);
+  const pass = (ms: number): void => {
+    const until = clock.now() + ms;
+    while (clock.runNext(until));
+  };
+  /** For each message the indexes of its entries, or its type. */
+  const summary = (): unknown[] =>
+    sent.map((message) =>
+      message.type === 'apply'
+        ? unbatchApplied(message).map(({ entry }) => entry.index)
+        : message.type,
+    );
+  return { ...end.node.parts, end, sent, handedOut, pass, summary };
+}
+
+t.test('the entries of a long log travel at once, in parts and in their order', async (t) => {
+  const { machine, sent, handedOut } = bench();
+  const entries = Array.from({ length: 20 }, (_, at) => entryOf(at + 5, mebibyte));
   machine.apply(entries);
-  t.same(
-    sent.map((batch) => batch.length),
-    [1, 1],
-    'the first parts leave at once',
-  );
-  const messages = [...sent.flat(), ...waiting];
-  const arrived = messages.flatMap((one) => (one.type === 'apply' ? unbatchApplied(one) : []));
+  const arrived = sent.flatMap((one) => (one.type === 'apply' ? unbatchApplied(one) : []));
   t.same(
     arrived.map(({ entry }) => [entry.index, entry.data[0], entry.data.length]),
-    entries.map(({ entry }) => [entry.index, entry.data[0], sizeBytes]),
+    entries.map(({ entry }) => [entry.index, entry.data[0], mebibyte]),
   );
-  t.equal(handedOut, 20 * sizeBytes);
-  t.end();
+  t.same(handedOut, [8 * mebibyte, 8 * mebibyte, 4 * mebibyte]);
+});
+
+t.test('small entries of another leader travel together', async (t) => {
+  const { machine, pass, summary } = bench();
+  machine.apply([entryOf(1)]);
+  machine.apply([entryOf(2), entryOf(3)]);
+  pass(99);
+  t.same(summary(), []);
+  pass(100);
+  t.same(summary(), [[1, 2, 3]]);
+});
+
+t.test('an own entry travels at once, behind those that wait', async (t) => {
+  const { machine, pass, summary } = bench();
+  machine.apply([entryOf(1)]);
+  machine.apply([entryOf(2, 8, 77)]);
+  t.same(summary(), [[1, 2]]);
+  pass(1000);
+  t.same(summary(), [[1, 2]]);
+});
+
+t.test('no other message overtakes the entries that wait', async (t) => {
+  const { machine, onSettle, pass, summary } = bench();
+  machine.apply([entryOf(1)]);
+  machine.takeSnapshot();
+  machine.apply([entryOf(2)]);
+  onSettle({ ticket: 1, outcome: 'refused', why: 'notLeader' });
+  machine.apply([entryOf(3)]);
+  pass(1);
+  t.same(summary(), [[1], 'takeSnapshot', [2], 'settle', [3]]);
+});
+
+t.test('entries for which a read waits travel at once', async (t) => {
+  const { machine, end, summary } = bench();
+  end.receive({ type: 'committed', ticket: 1, entry: { index: 2 as Index, term } });
+  for (const index of [1, 2, 3]) machine.apply([entryOf(index)]);
+  t.same(summary(), [[1], [2]]);
 });

@@ -254,21 +254,28 @@ t.test('when leadership is lost, waiting proposals are sent, and Raft refuses th
 });
 
 t.test(
-  'a message of `postLater` leaves with the next message, or after a few milliseconds',
+  'reports about applied entries are summed, and wait for the next message or some time',
   (t) => {
-    const { clock, channel, requests, turn, sent } = bench();
-    channel.postLater({ type: 'applied', bytes: 1 });
+    const { clock, requests, end, turn, sent } = bench();
+    const apply = (bytes: number): void => {
+      const columns = { terms: [term], types: [1], tickets: [0], sizes: [bytes] };
+      end.receive({
+        type: 'apply',
+        firstIndex: 1 as Index,
+        ...columns,
+        data: new ArrayBuffer(bytes),
+      });
+    };
+    apply(8);
+    apply(16);
     turn();
     t.same(sent, []);
     requests.ask({ type: 'read' });
     turn();
-    t.same(
-      sent.map(({ type }) => type),
-      ['applied', 'read'],
-    );
-    channel.postLater({ type: 'applied', bytes: 2 });
+    t.match(sent, [{ type: 'applied', bytes: 24 }, { type: 'read' }]);
+    apply(32);
     t.ok(clock.runNext(clock.now() + 50));
-    t.equal(sent.length, 3);
+    t.same(sent.slice(2), [{ type: 'applied', bytes: 32 }]);
     t.end();
   },
 );

@@ -17,6 +17,7 @@ export async function practise(
 ): Promise<void> {
   try {
     await nextTurn();
+    transferOnce();
     const exercise = await begin();
     for (let usedMs = 0; usedMs < TOTAL_MS; ) {
       await nextTurn();
@@ -27,6 +28,15 @@ export async function practise(
   } catch (error) {
     logger.debug({ err: error }, 'the practice before the first requests has failed');
   }
+}
+
+/**
+ * When a thread transfers its first buffer, V8 drops all optimized code that uses typed arrays. A server does that sooner or later, so it must
+ * happen before the practice.
+ */
+function transferOnce(): void {
+  const buffer = new ArrayBuffer(8);
+  structuredClone(buffer, { transfer: [buffer] });
 }
 
 /** Resolves when others have had their turn. */

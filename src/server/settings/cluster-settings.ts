@@ -84,10 +84,10 @@ export const clusterSettings = {
   }),
   followerBatchInterval: setting({
     kind: integer('MS', 0, 1000),
-    fallback: 10,
+    fallback: 50,
     group: 'cluster',
     doc: 'Followers that a commit does not need get new entries this often, in milliseconds; 0: at once',
-    note: 'A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to this time longer.',
+    note: 'A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to a fifth of this time longer.',
   }),
   slowDiskHandover: setting({
     kind: integer('MS', 0, hour),

@@ -13,6 +13,9 @@ import {
 } from './thread-messages.ts';
 import type { ThreadRequests } from './thread-requests.ts';
 
+/** How long the report about applied entries may wait for other messages. */
+const reportWithinMs = 25;
+
 /** What Raft drives on the main thread. */
 export interface DrivenByRaft extends StateMachine {
   /** The outcome of a request: see `RaftRequests`. */
@@ -29,7 +32,13 @@ export class MachineEnd {
   #restoring = 0;
   /** Bytes of entries that the machine keeps until a snapshot is restored. */
   #heldBytes = 0;
+  /** Bytes of applied entries that the Raft thread has not heard of. */
+  #unreportedBytes = 0;
   #closed = false;
+  readonly #addReport = (): void => {
+    this.#channel.add({ type: 'applied', bytes: this.#unreportedBytes });
+    this.#unreportedBytes = 0;
+  };
 
   constructor(
     channel: ThreadChannel<ToRaft, FromRaft>,
@@ -113,7 +122,9 @@ export class MachineEnd {
   }
 
   #reportApplied(bytes: number): void {
-    if (bytes > 0) this.#channel.postLater({ type: 'applied', bytes });
+    if (bytes === 0) return;
+    this.#unreportedBytes += bytes;
+    this.#channel.postLater(this.#addReport, reportWithinMs);
   }
 
   /** Pins the present state. The Raft thread reads its bytes later. */

@@ -54,8 +54,11 @@ export class NodeEnd<Node extends RemoteNode> {
         this.node.driver.request({ type: 'propose', term: message.term, proposals });
         return;
       }
-      case 'read':
       case 'committed':
+        this.#machine.awaits(message.entry.index);
+        this.node.driver.request(message);
+        return;
+      case 'read':
       case 'change':
       case 'transfer':
         this.node.driver.request(message);

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import type { Index } from '../../base/ids.ts';
 import type { FiledChanges } from '../../protocol/held-file.ts';
 import type { Applied, Transition } from '../../raft/events.ts';
 import type { StateMachine } from '../../raft/ports.ts';
@@ -10,7 +11,14 @@ import { batchApplied, type FromRaft, type ToRaft } from './thread-messages.ts';
 /** After a start there may be a long log to apply. The main thread applies the first part while this thread copies the next one. */
 const mostBytesTogether = 8 * 1024 * 1024;
 
-/** The state machine on the main thread, as the Raft thread sees it. Every call becomes a message, in order. */
+/**
+ * Entries that no client waits for travel together, until they have waited for this time or have this size. To wake the main thread takes
+ * much longer than to apply a small entry.
+ */
+const mostWaitingMs = 100;
+const mostWaitingBytes = 1024 * 1024;
+
+/** The state machine on the main thread, as the Raft thread sees it. The calls become messages, in their order. */
 export class RemoteMachine implements StateMachine {
   readonly #channel: ThreadChannel<FromRaft, ToRaft>;
   readonly #lender: SnapshotLender;
@@ -19,6 +27,10 @@ export class RemoteMachine implements StateMachine {
   readonly #snapshots = new Map<number, RemoteSnapshot>();
   readonly #restores = new Map<number, (error: string | undefined) => void>();
   #lastRequest = 0;
+  /** Committed entries that are not on their way to the main thread yet. */
+  #waiting: Applied[] = [];
+  #waitingBytes = 0;
+  #awaitedIndex = 0;
 
   /** @param handedOut called with the size of entries that were sent to the main thread */
   constructor(
@@ -34,29 +46,37 @@ export class RemoteMachine implements StateMachine {
   }
 
   apply(entries: readonly Applied[]): void {
-    let from = 0;
-    let bytes = 0;
-    for (let at = 0; at < entries.length; at++) {
-      bytes += entries[at]?.entry.data.length ?? 0;
-      if (bytes < mostBytesTogether) continue;
-      this.#apply(entries.slice(from, at + 1));
-      this.#channel.flush();
-      from = at + 1;
-      bytes = 0;
+    let isAwaited = false;
+    for (const applied of entries) {
+      const { data, index } = applied.entry;
+      isAwaited ||= applied.ticket !== undefined || index <= this.#awaitedIndex;
+      this.#waiting.push(applied);
+      this.#waitingBytes += data.length;
+      if (this.#waitingBytes >= mostBytesTogether) this.#sendWaiting();
     }
-    if (from < entries.length) this.#apply(from === 0 ? entries : entries.slice(from));
+    if (this.#waiting.length === 0) return;
+    if (isAwaited || this.#waitingBytes >= mostWaitingBytes) this.#sendWaiting();
+    else this.#channel.postLater(this.#addWaiting, mostWaitingMs);
   }
 
-  #apply(entries: readonly Applied[]): void {
-    const batch = batchApplied(entries);
-    const { data } = batch;
-    this.#handedOut(data.byteLength);
-    // Clients wait for their own proposals. Nobody waits for the entries of another leader.
-    if (batch.tickets.some((ticket) => ticket !== 0)) {
-      this.#channel.add(batch, [data]);
-      this.#channel.flush();
-    } else this.#channel.postLater(batch, [data]);
+  /** A client waits until the machine has this entry, so the entries up to it do not wait for others. */
+  awaits(index: Index): void {
+    this.#awaitedIndex = Math.max(this.#awaitedIndex, index);
   }
+
+  #sendWaiting(): void {
+    this.#addWaiting();
+    this.#channel.flush();
+  }
+
+  readonly #addWaiting = (): void => {
+    if (this.#waiting.length === 0) return;
+    const batch = batchApplied(this.#waiting);
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+    this.#handedOut(batch.data.byteLength);
+    this.#channel.add(batch, [batch.data]);
+  };
 
   transition(transition: Transition): void {
     this.#channel.post({ type: 'transition', transition });

@@ -19,9 +19,6 @@ interface Letter<Message> {
   readonly batch: readonly Message[];
 }
 
-/** How long a message of `postLater` may wait for other messages. To wake a thread for one entry takes longer than to apply it. */
-const LATER_MS = 25;
-
 /**
  * One end of the channel between the main thread and the Raft thread. A message between threads costs microseconds and
  * wakes the other thread, so all messages of one turn of the event loop travel as one batch. A batch takes the fast lane
@@ -41,6 +38,8 @@ export class ThreadChannel<Out extends ToRaft | FromRaft, In extends ToRaft | Fr
   #received = 0;
   #batch: Out[] = [];
   #transfer: ArrayBuffer[] = [];
+  /** See `postLater`. */
+  #later: (() => void) | undefined;
   #timer: Timer | undefined;
   #scheduled = false;
   readonly #flushInTurn = (): void => {
@@ -81,21 +80,27 @@ export class ThreadChannel<Out extends ToRaft | FromRaft, In extends ToRaft | Fr
     this.#clock.nextTurn(this.#flushInTurn);
   }
 
-  /** Sends a message with the next `post`, or after a few milliseconds. For messages that no client waits for. */
-  postLater(message: Out, transfer: Transfer = []): void {
-    this.add(message, transfer);
+  /**
+   * For a message that no client waits for, and that may still grow. The channel calls `addMessage` before it takes any other message, or
+   * after `withinMs`. Several calls with the same function until then count as one.
+   */
+  postLater(addMessage: () => void, withinMs: number): void {
+    if (this.#later !== addMessage) this.#addLater();
+    this.#later = addMessage;
     if (this.#scheduled || this.#timer !== undefined) return;
-    this.#timer = this.#clock.after(LATER_MS, () => this.flush());
+    this.#timer = this.#clock.after(withinMs, () => this.flush());
   }
 
   /** Adds a message to the next batch. */
   add(message: Out, transfer: Transfer = []): void {
+    this.#addLater();
     this.#batch.push(message);
     for (const buffer of transfer) this.#transfer.push(buffer);
   }
 
   /** Sends the batch now. */
   flush(): void {
+    this.#addLater();
     this.beforeFlush();
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -114,6 +119,12 @@ export class ThreadChannel<Out extends ToRaft | FromRaft, In extends ToRaft | Fr
   /** Closes the fast lane. The owner of the port closes the port. Idempotent. */
   close(): void {
     this.#lane?.close();
+  }
+
+  #addLater(): void {
+    const addMessage = this.#later;
+    this.#later = undefined;
+    addMessage?.();
   }
 
   /** A letter may overtake batches in the lane, and the other way round. The sequence numbers restore the order. */
