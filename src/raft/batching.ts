@@ -9,7 +9,7 @@ import type { Instant } from './types.ts';
  * docs/decisions/0055-batches-for-late-followers.md.
  */
 
-/** When no commit has happened for this part of the interval, a server of the majority may have stalled: then the other followers get the entries. */
+/** When entries wait and none is committed for this part of the interval, a server may have stalled. Then the late followers get the entries. */
 const stalledShare = 1 / 5;
 
 /** Whether the other servers commit without this follower. Ask when it has acknowledged new entries, before `advanceCommit`. */

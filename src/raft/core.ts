@@ -131,6 +131,7 @@ export interface Leader {
   batchAt: Instant;
   /** Since when entries wait for the commit after `watchedCommit`; Infinity when all are committed (batching.ts). */
   waitsSince: Instant;
+  /** The commit index after the last event. */
   watchedCommit: Index;
   /** Until this instant no other server can be elected, and this server can answer reads from its own state. */
   leaseUntil: Instant;
