@@ -70,8 +70,9 @@ t.test('a server that fails tells the application, which goes on', async (t) => 
   } as const;
   const server = await startServer(settings);
   const { rm } = await import('node:fs/promises');
-  await rm(settings.dataDir, { recursive: true });
   const failed = once(server, 'error');
+  // The server may still be making its first segments.
+  await rm(settings.dataDir, { recursive: true, maxRetries: 5 });
   const database = await server.connect('app', { timeoutMs: 20_000 });
   const writing = (async () => {
     await database.exec('CREATE TABLE n (v)');
