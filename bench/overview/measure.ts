@@ -29,6 +29,7 @@ export interface Measuring {
 /** Servers run for months: their first seconds are not measured. */
 const WARM_UP = 2;
 const SETTLE_MS = 1000;
+const ATTEMPTS = 3;
 
 /** Starts three servers, asks all questions that they can answer, and stops them. */
 export async function askAll(entrant: Entrant, measuring: Measuring): Promise<void> {
@@ -84,9 +85,22 @@ async function askEvents(
   };
   onAnswer('restart', await untilWrite(load, cluster.addresses, restart));
   if (importFile === undefined) return;
-  const begin = performance.now();
-  await importFile(cluster, file);
-  onAnswer('import', statSync(file).size / 1000 / (performance.now() - begin));
+  const ms = await timeOf(() => importFile(cluster, file));
+  onAnswer('import', statSync(file).size / 1000 / ms);
+}
+
+/** The milliseconds of the first attempt that succeeds. Soon after a restart the leader may change once more. */
+async function timeOf(attempt: () => Promise<unknown>): Promise<number> {
+  for (let left = ATTEMPTS - 1; ; left--) {
+    await pause(SETTLE_MS);
+    const begin = performance.now();
+    try {
+      await attempt();
+      return performance.now() - begin;
+    } catch (error) {
+      if (left === 0) throw error;
+    }
+  }
 }
 
 /** The milliseconds from the begin of an event to the first write that a client can make after it. */
