@@ -154,6 +154,7 @@ export function onRequestVote(core: Core, from: Sender, message: RequestVote): v
     const granted = message.term >= currentTerm(core) && isUpToDate(core, message);
     answer(core, from, message, granted);
     if (granted) giveWay(core, message);
+    else if (!isUpToDate(core, message)) goFirst(core);
     return;
   }
   if (message.term > currentTerm(core)) becomeFollower(core, message.term, undefined);
@@ -194,6 +195,18 @@ function giveWay(core: Core, other: RequestVote): void {
     electionMs: drawElectionMs(core),
     electionAt: after(core.now, delayMs),
   };
+}
+
+/**
+ * The leader is gone, and a server that lacks entries has asked for a pre-vote. That server cannot get this vote, so this server does not
+ * wait for its turn (`suspectLeader`). Under load a late follower always lacks entries (batching.ts).
+ */
+function goFirst(core: Core): void {
+  const { options, state } = core;
+  if (state.kind !== 'follower' || !state.suspected || followsLeader(core)) return;
+  // Several servers may have got the request.
+  const soon = after(core.now, (chance(core) * options.heartbeatMs) / 8);
+  if (soon < state.electionAt) state.electionAt = soon;
 }
 
 /** Whether this server is the leader, or has promised the leader to vote for no other. */

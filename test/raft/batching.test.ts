@@ -91,3 +91,12 @@ t.test('a handover does not wait for the next batch', async (t) => {
   const { run } = clusterOf(three);
   t.match(run('propose 1 b', 'transfer 1 to=3', 'stabilize', 'status'), /3: leader/);
 });
+
+t.test('when the leader dies, the quick follower does not wait for the late one', async (t) => {
+  const { run } = clusterOf('3 batchIntervalMs=10 electionTimeoutMs=1000');
+  // Server 2 becomes the late follower. Its turn is first, because it has the lower id.
+  run('advance 10', 'propose 1 b', 'stabilize 1 3', 'stabilize', 'propose 1 c', 'stabilize');
+  run('crash 1', 'disconnected 2 1', 'disconnected 3 1');
+  // The turn of server 3 would begin after 1100 ms.
+  t.match(run('live 1099', 'status'), /3: leader/);
+});
