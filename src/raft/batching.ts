@@ -33,11 +33,7 @@ function isMajorityWithout(core: Core, leader: Leader, left: Progress): boolean 
 
 /** Notes since when entries wait for the next commit. Call it after each event, before `waitsForBatch`. */
 export function watchCommits({ commitIndex, log, now }: Core, leader: Leader): void {
-  if (commitIndex === log.lastIndex) leader.waitsSince = forever;
-  else if (leader.waitsSince === forever || commitIndex > leader.watchedCommit) {
-    leader.waitsSince = now;
-  }
-  leader.watchedCommit = commitIndex;
+  if (commitIndex < log.lastIndex && leader.waitsSince === forever) leader.waitsSince = now;
 }
 
 /** Whether new entries for this follower wait for its next batch. If so, `leader.batchAt` is not later than that batch. */

@@ -129,10 +129,8 @@ export interface Leader {
   beatAt: Instant;
   /** When a follower gets the next batch of entries that wait for it (batching.ts). */
   batchAt: Instant;
-  /** Since when entries wait for the commit after `watchedCommit`; Infinity when all are committed (batching.ts). */
+  /** Since when entries wait for the next commit; Infinity when all are committed (batching.ts). */
   waitsSince: Instant;
-  /** The commit index after the last event. */
-  watchedCommit: Index;
   /** Until this instant no other server can be elected, and this server can answer reads from its own state. */
   leaseUntil: Instant;
 }

@@ -44,7 +44,6 @@ export function becomeLeader(core: Core): void {
     beatAt: core.now,
     batchAt: forever,
     waitsSince: forever,
-    watchedCommit: core.commitIndex,
     leaseUntil: never,
   };
   appendEntry(core, 'barrier', Buffer.alloc(8));

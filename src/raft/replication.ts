@@ -272,6 +272,7 @@ export function advanceCommit(core: Core, leader: Leader): void {
   const reached = reachedByVoters(core, leader, ({ match }) => match, own);
   if (reached <= core.commitIndex || log.termAt(reached as Index) !== currentTerm(core)) return;
   core.commitIndex = reached as Index;
+  leader.waitsSince = forever;
 }
 
 /**

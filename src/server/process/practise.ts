@@ -31,8 +31,8 @@ export async function practise(
 }
 
 /**
- * When a thread transfers its first buffer, V8 drops all optimized code that uses typed arrays. A server does that sooner or later, so it must
- * happen before the practice.
+ * When a thread transfers its first buffer, V8 drops all optimized code that uses typed arrays. Each server transfers buffers sooner or
+ * later, so the first transfer must come before the practice.
  */
 function transferOnce(): void {
   const buffer = new ArrayBuffer(8);
