@@ -100,3 +100,10 @@ t.test('when the leader dies, the quick follower does not wait for the late one'
   // The turn of server 3 would begin after 1100 ms.
   t.match(run('live 1099', 'status'), /3: leader/);
 });
+
+t.test('no request makes a follower go first before its promise to the leader ends', async (t) => {
+  const { run } = clusterOf('3 batchIntervalMs=10 electionTimeoutMs=1000');
+  run('crash 1', 'disconnected 3 1');
+  run('receive 3 requestVote from=2 term=3 last=1 lastTerm=1 preVote=yes disrupt=yes');
+  t.notMatch(run('live 900'), /3 now preCandidate/);
+});
