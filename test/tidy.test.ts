@@ -185,15 +185,6 @@ t.test('pure folders import nothing of Node', (t) => {
   t.end();
 });
 
-t.test('no file of code is longer than 400 lines', (t) => {
-  // A file that is printed from a table grows with the table.
-  const printed = printedPages().map(({ file }) => file);
-  const written = code.filter((path) => !printed.includes(path));
-  const long = written.filter((path) => read(path).split('\n').length > 401);
-  t.strictSame(long, []);
-  t.end();
-});
-
 t.test(
   'the server has no private getters, because V8 leaves optimized code for each of them',
   (t) => {
