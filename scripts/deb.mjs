@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * Builds the Debian package dqlited_VERSION_ARCH.deb for the architecture of this machine, and prints its path. It needs dpkg-deb.
- * docs/decisions/0031-debian-package.md says why the package has its own Node.js.
+ * The package has its own Node.js, because the releases in Debian and Ubuntu are too old or get no corrections.
  *
  * Usage: scripts/deb.mjs [--out DIR] [--node FILE] [--version VERSION]
  */

@@ -51,7 +51,7 @@ export interface AppendEntries {
   /**
    * The leader numbers its rounds of messages. The follower repeats the number in its answer. So the leader knows at
    * what time the follower still accepted it as leader, which it needs for its lease and for ReadIndex. C servers send
-   * no round; it is 0 then (docs/decisions/0003-rounds.md).
+   * no round; it is 0 then (docs/design/consensus.md).
    */
   readonly round: number;
   /**

@@ -6,7 +6,7 @@ import type { Instant } from './types.ts';
 /*
  * A commit needs only a majority. When the answer of a follower comes after the commit, nobody has waited for this follower. It then gets the
  * entries of `batchIntervalMs` in one message, and writes them with one sync. For Raft this is the same as a slower network. See
- * docs/decisions/0055-batches-for-late-followers.md.
+ * docs/design/consensus.md.
  */
 
 /** When entries wait and none is committed for this part of the interval, a server may have stalled. Then the late followers get the entries. */

@@ -15,7 +15,7 @@ const transactionsWithoutDelay = 200;
 /**
  * Decides whether a finished transaction waits for the next ones. When many sessions wait for the write lock, their transactions follow each
  * other closely. Together they need one entry and one sync, and the session that has the lock gets a processor sooner. See
- * docs/decisions/0057-commit-delay.md.
+ * docs/design/execution.md.
  */
 export class CommitDelay {
   readonly #clock: Clock;

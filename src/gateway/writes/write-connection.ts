@@ -33,7 +33,7 @@ const writeWords = /^\s*(?:insert|update|delete|replace|with)\b/i;
 
 /**
  * An SQL connection for the plain writes of all sessions of a database. After each commit SQLite drops the page caches of all other
- * connections, so sessions that write in turns would read the same pages again and again. See docs/decisions/0062-shared-writes.md.
+ * connections, so sessions that write in turns would read the same pages again and again. See docs/design/execution.md.
  */
 export class WriteConnection {
   readonly #database: Database;

@@ -18,7 +18,7 @@ export interface GroupMember {
 /**
  * Sends short answers to different clients together, after the requests that arrived together are served. A write runs much code of the
  * kernel, and often wakes the client. The next request would then find the caches of the processor cold. See
- * docs/decisions/0058-answers-in-groups.md.
+ * docs/design/front-ends.md.
  */
 export class AnswerGroup {
   readonly #clock: Clock;

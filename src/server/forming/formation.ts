@@ -38,7 +38,7 @@ const LONGEST_PAUSE_MS = 250;
  *
  * Two clusters must never arise. A server founds one only when all servers of the list were without data at the same moment.
  * To know this it asks all of them twice: first who they are, then whether they agree. A server that was empty both times was
- * empty in between. While it asks, it must not have agreed to the proposal of another server: see `answer`. docs/decisions/0022-one-cluster.md has the proof.
+ * empty in between. While it asks, it must not have agreed to the proposal of another server: see `answer`. docs/design/membership.md has the proof.
  */
 export class Formation {
   readonly #parts: FormationParts;

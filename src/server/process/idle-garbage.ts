@@ -48,7 +48,7 @@ export function collectWhenIdle({ after, before }: IdleWork = {}): void {
 
 /**
  * Collects all garbage of this thread, in small steps. V8 does that before it measures the memory. Its function `gc` would also drop the
- * optimized code of the server: see docs/decisions/0056-warm-after-a-pause.md.
+ * optimized code of the server, because an idle server has no objects of the classes that this code uses.
  */
 export function collectGarbage(): Promise<unknown> {
   // Node.js warns that the measurement is experimental, which is of no use to an operator.

@@ -24,7 +24,7 @@ export function clientReading(addon: NativeAddon | undefined): StartReading {
 /**
  * Reads the sockets of all clients with the addon, without libuv and Node's streams. In each turn of the event loop the
  * addon reads all sockets that have data, and calls this class once. Also saves a network packet for each request: the
- * answer acknowledges the request (docs/decisions/0016-batch-reads.md).
+ * answer acknowledges the request (docs/design/front-ends.md).
  */
 class BatchReads {
   readonly #reader: InstanceType<NativeAddon['SocketReader']>;
