@@ -1,0 +1,101 @@
+/** What the tokens of a statement tell about it. Each function looks at the first statement of its text. */
+import type { SqlLexer, SqlText } from './sql-lexer.ts';
+import { atFirstToken } from './sql-statements.ts';
+
+/** The first keyword in capitals. Empty when the statement begins with something else. */
+export function firstKeyword(sql: SqlText, offset = 0): string {
+  return atFirstToken(sql, offset).keyword();
+}
+
+/** Like `firstKeyword`, but behind a WITH clause: SELECT, VALUES, INSERT, REPLACE, UPDATE or DELETE. */
+export function mainKeyword(sql: SqlText, offset = 0): string {
+  const lexer = atFirstToken(sql, offset);
+  if (!lexer.is('WITH')) return lexer.keyword();
+  let depth = 0;
+  let followsParenthesis = false;
+  while (nextInStatement(lexer)) {
+    if (followsParenthesis && lexer.kind === 'word' && !lexer.is('AS')) return lexer.keyword();
+    if (lexer.is('(')) depth++;
+    followsParenthesis = lexer.is(')') && --depth === 0;
+  }
+  return '';
+}
+
+/** Whether the statement certainly changes nothing. */
+export function onlyReads(sql: SqlText, offset = 0): boolean {
+  const keyword = mainKeyword(sql, offset);
+  // SQLite applies many settings while it compiles them, also under EXPLAIN.
+  if (keyword === 'EXPLAIN') return !hasKeyword(sql, 'PRAGMA', offset);
+  return keyword === 'SELECT' || keyword === 'VALUES';
+}
+
+/** Whether this word stands before the first semicolon, outside of strings, quoted names and comments. @param keyword in capitals */
+export function hasKeyword(sql: SqlText, keyword: string, offset = 0): boolean {
+  const lexer = atFirstToken(sql, offset);
+  do if (lexer.is(keyword)) return true;
+  while (nextInStatement(lexer));
+  return false;
+}
+
+/** The first tokens, in capitals and without quotes. */
+export function leadingTokens(sql: SqlText, count: number, offset = 0): string[] {
+  const lexer = atFirstToken(sql, offset);
+  const tokens: string[] = [];
+  if (lexer.kind === 'blank') return tokens;
+  do tokens.push(lexer.unquoted().toUpperCase());
+  while (tokens.length < count && nextInStatement(lexer));
+  return tokens;
+}
+
+export interface Pragma {
+  /** In small letters, without the schema. */
+  readonly name: string;
+  /** In capitals, without quotes. Undefined when the statement has no argument. */
+  readonly argument: string | undefined;
+}
+
+/** PRAGMA main . name = = - 1 */
+const MAX_TOKENS_OF_PRAGMA = 8;
+
+/** Undefined when the statement is no PRAGMA. */
+export function pragmaOf(sql: SqlText, offset = 0): Pragma | undefined {
+  if (!atFirstToken(sql, offset).is('PRAGMA')) return undefined;
+  const tokens = leadingTokens(sql, MAX_TOKENS_OF_PRAGMA, offset);
+  const [name = '', ...rest] = tokens.slice(tokens[2] === '.' ? 3 : 1);
+  const argument = rest.filter((token) => !['=', '(', ')'].includes(token)).join('');
+  return { name: name.toLowerCase(), argument: rest.length === 0 ? undefined : argument };
+}
+
+export type TransactionControl =
+  | { readonly action: 'begin' | 'commit' | 'rollback' }
+  /** `name` is in capitals. */
+  | { readonly action: 'savepoint' | 'release' | 'rollback-to'; readonly name: string };
+
+/** Undefined when the statement neither begins nor ends a transaction or a savepoint. */
+export function transactionControlOf(sql: SqlText, offset = 0): TransactionControl | undefined {
+  const name = (): string => leadingTokens(sql, MAX_TOKENS_OF_CONTROL, offset).at(-1) ?? '';
+  switch (firstKeyword(sql, offset)) {
+    case 'BEGIN':
+      return { action: 'begin' };
+    case 'COMMIT':
+    case 'END':
+      return { action: 'commit' };
+    case 'ROLLBACK':
+      return hasKeyword(sql, 'TO', offset)
+        ? { action: 'rollback-to', name: name() }
+        : { action: 'rollback' };
+    case 'SAVEPOINT':
+      return { action: 'savepoint', name: name() };
+    case 'RELEASE':
+      return { action: 'release', name: name() };
+    default:
+      return undefined;
+  }
+}
+
+/** ROLLBACK TRANSACTION name TO SAVEPOINT name */
+const MAX_TOKENS_OF_CONTROL = 6;
+
+function nextInStatement(lexer: SqlLexer): boolean {
+  return lexer.next() && lexer.kind !== 'semicolon';
+}
