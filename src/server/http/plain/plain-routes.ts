@@ -1,11 +1,10 @@
-import { type RowFormat, rowFormats } from '../../../formats/row-printers.ts';
 import type { Exchange } from '../exchange.ts';
-import { HttpError } from '../http-error.ts';
 import type { Route } from '../route.ts';
 import { acceptedBy, tellSeen } from '../sessions/accepted-age.ts';
 import { AnswerSize } from '../sessions/answer-size.ts';
 import { ClientSession, type Sessions } from '../sessions/client-session.ts';
 import { whileConnected } from '../sessions/while-connected.ts';
+import { contentTypes, formatOf } from './answer-format.ts';
 import { SentText } from './answer-text.ts';
 import { failureOf } from './failure.ts';
 import { runOne, runSeveral } from './run-plain.ts';
@@ -17,12 +16,6 @@ export interface PlainParts {
   /** The longest answer to several statements. */
   readonly maxAnswerBytes: number;
 }
-
-const types: { readonly [F in RowFormat]: string } = {
-  json: 'application/json',
-  csv: 'text/csv; charset=utf-8',
-  table: 'text/plain; charset=utf-8',
-};
 
 /** SQL for scripts: the body of a request has the statements, and the answer has their rows. */
 export function plainRoutes(parts: PlainParts): readonly Route[] {
@@ -43,7 +36,7 @@ async function answerSql(exchange: Exchange, parts: PlainParts): Promise<void> {
   try {
     const [first] = statements;
     if (statements.length === 1 && first !== undefined) {
-      const answer = new SentText(response, types[format]);
+      const answer = new SentText(response, contentTypes[format]);
       await whileConnected(response, session, () => runOne(session, first, format, answer));
       tellSeen(response, session);
       answer.end();
@@ -54,23 +47,10 @@ async function answerSql(exchange: Exchange, parts: PlainParts): Promise<void> {
       runSeveral(session, statements, format, size),
     );
     tellSeen(response, session);
-    exchange.send(text, types[format]);
+    exchange.send(text, contentTypes[format]);
   } catch (error) {
     throw failureOf(error);
   } finally {
     session.close();
   }
-}
-
-/** The format that `?format=` names, or else the header `Accept`. @throws HttpError */
-function formatOf({ query, request }: Exchange): RowFormat {
-  const wanted = query.get('format');
-  if (wanted === null) {
-    const { accept = '' } = request.headers;
-    if (accept.includes('text/csv')) return 'csv';
-    return accept.includes('text/plain') ? 'table' : 'json';
-  }
-  const format = rowFormats.find((name) => name === wanted);
-  if (format !== undefined) return format;
-  throw new HttpError(400, 'MALFORMED', `"format" is one of ${rowFormats.join(', ')}`);
 }

@@ -1,0 +1,89 @@
+/**
+ * A text for output. A long one comes in pieces, which are made when they are read: a value may have hundreds of megabytes, and
+ * other work has to run between the pieces.
+ */
+export type Text = string | Iterable<string>;
+
+/** The length of a piece. A multiple of 3, so that the pieces of a blob can be encoded in base64 one by one. */
+export const PIECE_LENGTH = 12 * 1024;
+
+/** `encode(text)`, for a function that treats each character by itself. */
+export function encodedText(text: Text, encode: (piece: string) => string): Text {
+  if (typeof text === 'string' && text.length <= PIECE_LENGTH) return encode(text);
+  return encodedPieces(typeof text === 'string' ? piecesOf(text) : text, encode);
+}
+
+/** Bytes as hexadecimal digits, or in base64. */
+export function encodedBytes(bytes: Uint8Array, encoding: 'hex' | 'base64'): Text {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return bytes.length <= PIECE_LENGTH ? buffer.toString(encoding) : bytePieces(buffer, encoding);
+}
+
+/** A text between two others. */
+export function enclosed(opening: string, text: Text, closing: string): Text {
+  return typeof text === 'string' ? opening + text + closing : chained([opening, text, closing]);
+}
+
+/** Several texts as one. */
+export function joined(texts: readonly Text[], separator: string): Text {
+  let whole = '';
+  for (let i = 0; i < texts.length; i++) {
+    const text = texts[i];
+    if (typeof text !== 'string' || whole.length > PIECE_LENGTH) return chained(texts, separator);
+    whole += i === 0 ? text : separator + text;
+  }
+  return whole;
+}
+
+/** Gives a text to `target`, piece by piece. */
+export function writeText(
+  target: { write(piece: string): Promise<void> },
+  text: Text,
+): Promise<void> {
+  return typeof text === 'string' ? target.write(text) : writePieces(target, text);
+}
+
+async function writePieces(
+  target: { write(piece: string): Promise<void> },
+  pieces: Iterable<string>,
+): Promise<void> {
+  let held = '';
+  for (const piece of pieces) {
+    held += piece;
+    if (held.length < PIECE_LENGTH) continue;
+    await target.write(held);
+    held = '';
+  }
+  await target.write(held);
+}
+
+function* piecesOf(text: string): Generator<string> {
+  for (let start = 0; start < text.length; ) {
+    // The halves of a surrogate pair stay together.
+    const splitsPair = (text.codePointAt(start + PIECE_LENGTH - 1) ?? 0) > 0xffff;
+    const end = start + PIECE_LENGTH + Number(splitsPair);
+    yield text.slice(start, end);
+    start = end;
+  }
+}
+
+function* encodedPieces(
+  pieces: Iterable<string>,
+  encode: (piece: string) => string,
+): Generator<string> {
+  for (const piece of pieces) yield encode(piece);
+}
+
+function* bytePieces(bytes: Buffer, encoding: BufferEncoding): Generator<string> {
+  for (let start = 0; start < bytes.length; start += PIECE_LENGTH) {
+    yield bytes.toString(encoding, start, start + PIECE_LENGTH);
+  }
+}
+
+function* chained(texts: readonly Text[], separator = ''): Generator<string> {
+  for (const [i, text] of texts.entries()) {
+    if (i > 0) yield separator;
+    if (typeof text === 'string') yield text;
+    else yield* text;
+  }
+}

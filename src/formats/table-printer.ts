@@ -1,0 +1,105 @@
+import { escaped } from '../base/terminal-text.ts';
+import type { Value } from '../protocol/values.ts';
+import { isNull, lengthOf, textOf } from './cells.ts';
+import { enclosed, encodedText, joined, type Text, writeText } from './long-text.ts';
+import type { RowPrinter, RowTarget } from './row-printer.ts';
+import { loadTextWidth, MEASURED_LENGTH, simpleWidth, type TextWidth } from './text-width.ts';
+
+/** The widths of the columns are computed from this many rows, or characters. Later rows are printed as they arrive. */
+const MEASURED = { rows: 500, characters: 1024 ** 2 } as const;
+/** The limit for the width of a column. Longer values are printed completely, out of line. */
+const WIDEST_COLUMN = 60;
+
+interface Cell {
+  readonly text: Text;
+  readonly width: number;
+  readonly isNumber: boolean;
+  readonly isNull: boolean;
+}
+
+/** Prints aligned columns, with numbers on the right. */
+export class TablePrinter implements RowPrinter {
+  readonly #target: RowTarget;
+  #header: readonly Cell[] = [];
+  #waiting: (readonly Cell[])[] = [];
+  #waitingCharacters = 0;
+  #widths: number[] | undefined;
+  #widthOf: TextWidth | undefined;
+
+  constructor(target: RowTarget) {
+    this.#target = target;
+  }
+
+  async begin(columns: readonly string[]): Promise<void> {
+    this.#header = await this.#cells(columns.map((value) => ({ type: 'text', value })));
+  }
+
+  async row(values: readonly Value[]): Promise<void> {
+    const cells = await this.#cells(values);
+    if (this.#widths !== undefined) return this.#write(this.#line(cells));
+    this.#waiting.push(cells);
+    for (const value of values) this.#waitingCharacters += lengthOf(value) + 1;
+    const isEnough =
+      this.#waiting.length === MEASURED.rows || this.#waitingCharacters > MEASURED.characters;
+    await (isEnough ? this.#flush() : this.#target.write(''));
+  }
+
+  async end(): Promise<void> {
+    if (this.#widths === undefined && this.#header.length > 0) await this.#flush();
+  }
+
+  async #cells(values: readonly Value[]): Promise<Cell[]> {
+    const cells: Cell[] = [];
+    for (const value of values) {
+      const text = isNull(value) ? 'NULL' : encodedText(textOf(value), escaped);
+      const width =
+        typeof text === 'string' ? (simpleWidth(text) ?? (await this.#measure(text))) : Infinity;
+      cells.push({ text, width, isNumber: isNumeric(value), isNull: isNull(value) });
+    }
+    return cells;
+  }
+
+  async #measure(text: string): Promise<number> {
+    this.#widthOf ??= await loadTextWidth();
+    // A row may have thousands of such cells.
+    await this.#target.write('');
+    return this.#widthOf(text);
+  }
+
+  async #flush(): Promise<void> {
+    const rows = this.#waiting;
+    this.#waiting = [];
+    this.#widths = this.#header.map(({ width }, i) => {
+      const widest = rows.reduce((most, row) => Math.max(most, row[i]?.width ?? 0), 0);
+      return Math.max(Math.min(MEASURED_LENGTH, width), Math.min(WIDEST_COLUMN, widest));
+    });
+    const header = this.#header.map((cell, i) => ({
+      ...cell,
+      isNumber: rows[0]?.[i]?.isNumber === true,
+    }));
+    const rule = this.#widths.map((width) => '-'.repeat(width));
+    for (const line of [this.#line(header), joined(rule, '  ')]) {
+      await this.#write(encodedText(line, (piece) => this.#target.dim(piece)));
+    }
+    for (const row of rows) await this.#write(this.#line(row));
+  }
+
+  #line(cells: readonly Cell[]): Text {
+    const texts = cells.map(({ text, width, isNumber, isNull }, i) => {
+      const blanks = ' '.repeat(Math.max(0, (this.#widths?.[i] ?? 0) - width));
+      const shown = isNull ? this.#target.dim('NULL') : text;
+      if (isNumber) return enclosed(blanks, shown, '');
+      return i === cells.length - 1 ? shown : enclosed('', shown, blanks);
+    });
+    const line = joined(texts, '  ');
+    return typeof line === 'string' ? line.trimEnd() : line;
+  }
+
+  #write(line: Text): Promise<void> {
+    return writeText(this.#target, enclosed('', line, '\n'));
+  }
+}
+
+function isNumeric({ type }: Value): boolean {
+  return type === 'integer' || type === 'float' || type === 'boolean' || type === 'unixTime';
+}

@@ -1,0 +1,55 @@
+import { type RowFormat, rowFormats } from '../../../formats/row-printers.ts';
+import type { Exchange } from '../exchange.ts';
+import { HttpError } from '../http-error.ts';
+
+/** The header `Content-Type` of each format. */
+export const contentTypes: { readonly [Format in RowFormat]: string } = {
+  json: 'application/json',
+  arrays: 'application/json',
+  csv: 'text/csv; charset=utf-8',
+  spreadsheet: 'text/csv; charset=utf-8',
+  table: 'text/plain; charset=utf-8',
+};
+
+/** The formats that `Accept` can ask for. Among those that fit one wildcard, the first wins. */
+const offers = [
+  { format: 'json', ranges: ['application/json', 'application/*', '*/*'] },
+  { format: 'csv', ranges: ['text/csv', 'text/*', '*/*'] },
+  { format: 'table', ranges: ['text/plain', 'text/*', '*/*'] },
+] as const;
+
+/** The format that `?format=` names, or else the header `Accept`. @throws HttpError */
+export function formatOf({ query, request }: Exchange): RowFormat {
+  const wanted = query.get('format')?.toLowerCase();
+  if (wanted === undefined) return acceptedFormat(request.headers.accept);
+  const format = rowFormats.find((name) => name === wanted);
+  if (format !== undefined) return format;
+  throw new HttpError(400, 'MALFORMED', `"format" is one of ${rowFormats.join(', ')}`);
+}
+
+/**
+ * The format with the highest weight in a header `Accept`. Among equal weights a type wins over a wildcard, and then the earlier
+ * one. A client that accepts none of the formats gets JSON.
+ */
+function acceptedFormat(header = '*/*'): RowFormat {
+  if (header === '*/*' || header === 'application/json') return 'json';
+  const listed = header.toLowerCase().split(',').map(parseRange);
+  const candidates = offers.flatMap(({ format, ranges }) => {
+    // The most specific range decides: `text/csv;q=0, */*` excludes CSV.
+    for (const [vagueness, range] of ranges.entries()) {
+      const place = listed.findIndex(({ name }) => name === range);
+      if (place >= 0) return [{ format, vagueness, place, weight: listed[place]?.weight ?? 0 }];
+    }
+    return [];
+  });
+  const [best] = candidates
+    .filter(({ weight }) => weight > 0)
+    .sort((a, b) => b.weight - a.weight || a.vagueness - b.vagueness || a.place - b.place);
+  return best?.format ?? 'json';
+}
+
+function parseRange(text: string): { readonly name: string; readonly weight: number } {
+  const [name = '', ...parameters] = text.split(';').map((part) => part.trim());
+  const weight = Number.parseFloat(parameters.find((one) => one.startsWith('q='))?.slice(2) ?? '');
+  return { name, weight: Number.isNaN(weight) ? 1 : Math.min(weight, 1) };
+}

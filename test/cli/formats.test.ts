@@ -1,0 +1,94 @@
+import { execFileSync } from 'node:child_process';
+import stringWidth from 'string-width';
+import t from 'tap';
+import { PIECE_LENGTH } from '../../src/formats/long-text.ts';
+import { rowFormats, rowPrinter } from '../../src/formats/row-printers.ts';
+import { simpleWidth } from '../../src/formats/text-width.ts';
+
+const text = (value) => ({ type: 'text', value });
+const integer = (value) => ({ type: 'integer', value: BigInt(value) });
+
+/** What a printer writes, each piece encoded by itself, as a socket gets it. */
+async function piecesOf(format, columns, rows) {
+  const pieces = [];
+  const write = async (piece) => void pieces.push(Buffer.from(piece));
+  const printer = rowPrinter(format, { write, isTerminal: false, dim: (same) => same });
+  await printer.begin(columns);
+  for (const row of rows) await printer.row(row);
+  await printer.end();
+  return pieces;
+}
+
+const printed = async (...given) => String(Buffer.concat(await piecesOf(...given)));
+
+t.test('JSON has all columns with the same name, in their order', async (t) => {
+  const columns = ['id', 'id', '2025', '2024', 'id:1', 'id', '__proto__'];
+  const row = [1, 2, 3, 4, 5, 6, 7].map(integer);
+  t.equal(
+    await printed('json', columns, [row]),
+    '[\n  {"id:2": 1, "id:3": 2, "2025": 3, "2024": 4, "id:1": 5, "id": 6, "__proto__": 7}\n]\n',
+  );
+  t.strictSame(JSON.parse(await printed('arrays', columns, [row, row])), {
+    columns,
+    rows: [
+      [1, 2, 3, 4, 5, 6, 7],
+      [1, 2, 3, 4, 5, 6, 7],
+    ],
+  });
+  t.equal(await printed('arrays', ['a'], []), '{"columns": ["a"], "rows": []}\n');
+});
+
+t.test('a float stays a float in JSON', async (t) => {
+  const row = [5, 0.1, 1e300, -Infinity].map((value) => ({ type: 'float', value }));
+  t.match(await printed('arrays', ['a', 'b', 'c', 'd'], [row]), '[5.0, 0.1, 1e+300, -9e999]');
+});
+
+t.test('in a spreadsheet no text is a formula, and CSV stays exact', async (t) => {
+  const texts = ['=1+1', '+49 30', '-x', '@SUM(1)', ' =1', '\t1', 'a;=1', 'a=b'];
+  const rows = [...texts.map(text), integer(-5), { type: 'float', value: -1.5 }].map((one) => [
+    one,
+  ]);
+  t.equal(
+    await printed('spreadsheet', ['=a'], rows),
+    `\ufeff"'=a"\n"'=1+1"\n"'+49 30"\n"'-x"\n"'@SUM(1)"\n"' =1"\n"'\t1"\n"a;=1"\na=b\n-5\n-1.5\n`,
+  );
+  t.equal(await printed('csv', ['=a'], rows), `=a\n${texts.join('\n')}\n-5\n-1.5\n`);
+});
+
+t.test('long values leave unchanged, in short pieces', async (t) => {
+  const prose = 'Die "Bücher", 日本 😀.'.repeat(20_000);
+  const blob = Buffer.from(prose);
+  const rows = [[text(prose), { type: 'blob', value: blob }]];
+  for (const format of rowFormats) {
+    const pieces = await piecesOf(format, [prose.slice(0, 19 * 1000), 'b'], rows);
+    t.ok(Math.max(...pieces.map(({ length }) => length)) < 8 * PIECE_LENGTH, format);
+  }
+  const [{ a, b }] = JSON.parse(await printed('json', ['a', 'b'], rows));
+  t.ok(a === prose && b === blob.toString('base64'), 'JSON');
+  const hex = `x'${blob.toString('hex')}'`;
+  t.ok((await printed('table', ['a', 'b'], rows)).endsWith(`\n${prose}  ${hex}\n`), 'table');
+  const reader =
+    'import csv, json, sys; csv.field_size_limit(1 << 30); print(json.dumps(list(csv.reader(sys.stdin))))';
+  const input = await printed('csv', ['a', 'b'], rows);
+  const [, fields] = JSON.parse(
+    execFileSync('python3', ['-X', 'utf8', '-c', reader], { input, maxBuffer: 1 << 26 }),
+  );
+  t.ok(fields[0] === prose && fields[1] === hex, 'CSV, as Python reads it');
+});
+
+t.test('a long name of a column does not widen every row', async (t) => {
+  const rows = [[integer(1), integer(2)]];
+  const [, rule, row] = (await printed('table', ['ü'.repeat(100_000), 'b'], rows)).split('\n');
+  t.strictSame([rule.length, row.length], [259, 259]);
+});
+
+t.test('the characters that need no measuring take one column', async (t) => {
+  const simple = Array.from({ length: 0x2000 }, (_, code) => String.fromCharCode(code)).filter(
+    (character) => simpleWidth(character) !== undefined,
+  );
+  t.ok(simple.includes('ü') && simple.includes('Ж'));
+  t.strictSame(
+    simple.filter((character) => stringWidth(`${character}${character}`) !== 2),
+    [],
+  );
+});
