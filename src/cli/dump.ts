@@ -1,5 +1,5 @@
 import { createWriteStream, rmSync } from 'node:fs';
-import { mkdir, realpath, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
@@ -9,6 +9,7 @@ import { Cluster } from '../admin/cluster.ts';
 import { listDatabases } from '../admin/databases.ts';
 import { dumpFiles } from '../admin/dump.ts';
 import { Failure, UsageError } from '../base/errors.ts';
+import { placeSqliteFile, targetOf } from '../server/offline/whole-file.ts';
 import { exitCode } from './failure.ts';
 import { type ServersOptions, withServers } from './shared-options.ts';
 import { print, say, type Terminal } from './terminal.ts';
@@ -130,11 +131,7 @@ function withoutLog(chunk: Buffer, offset: number): Buffer {
 
 /** Writes to a temporary file and renames it at the end. Removes it after a failure or Ctrl-C. Returns the file's size. */
 async function writeWhole(target: string, chunks: AsyncIterable<Buffer>): Promise<number> {
-  // The rename must not replace a symbolic link, or a device like /dev/null.
-  const path = await realpath(target).catch(() => target);
-  if ((await stat(path).catch(() => undefined))?.isFile() === false) {
-    throw new UsageError(`${target} is no regular file: name another one, or "-" for stdout`);
-  }
+  const path = await targetOf(target);
   const temporary = `${path}.${process.pid}.tmp`;
   const interrupt = (): void => {
     rmSync(temporary, { force: true });
@@ -144,7 +141,7 @@ async function writeWhole(target: string, chunks: AsyncIterable<Buffer>): Promis
   try {
     const stream = createWriteStream(temporary, { flags: 'wx', mode: 0o600, flush: true });
     await pipeline(chunks, stream);
-    await rename(temporary, path);
+    placeSqliteFile(temporary, path);
     return stream.bytesWritten;
   } catch (error) {
     await rm(temporary, { force: true });

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { LoadedFile } from '../admin/load.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { sqliteMagic } from '../server/offline/whole-file.ts';
 import { readWriteAheadLog, type WrittenAhead } from './write-ahead-log.ts';
 
 /** How much is read at a time. */
@@ -20,7 +21,7 @@ const ENCODING_AT = 56;
 export async function readSqliteFile(path: string): Promise<LoadedFile> {
   const before = await stateOf(path);
   const header = await headerOf(path);
-  if (header.toString('latin1', 0, 16) !== 'SQLite format 3\0') {
+  if (header.toString('latin1', 0, 16) !== sqliteMagic) {
     throw new UsageError(
       `${path} is not an SQLite database: for a file with SQL use \`dqlited sql\``,
     );

@@ -1,5 +1,5 @@
 import { rmSync } from 'node:fs';
-import { mkdtemp, realpath, rename, rm } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { DatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
@@ -10,6 +10,7 @@ import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { createFolder } from '../../storage/create-folder.ts';
 import { nodeClock } from '../process/node-clock.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
+import { placeSqliteFile, targetOf } from './whole-file.ts';
 
 /** What is to be restored. */
 export interface RestoreRequest {
@@ -26,7 +27,7 @@ export async function restoreToFile(
   database: string,
   file: string,
 ): Promise<Restored> {
-  const path = await realpath(file).catch(() => resolve(file));
+  const path = await targetOf(file);
   return withRestored(dirname(path), request, async (files, restored) => {
     const found = files.existing.get(nameOfText(database));
     if (found === undefined) {
@@ -36,7 +37,7 @@ export async function restoreToFile(
       );
     }
     found.finish();
-    await rename(found.path, path);
+    placeSqliteFile(found.path, path);
     return restored;
   });
 }
