@@ -94,8 +94,10 @@ function installedAsLocked(root, lockText) {
   if (record === undefined) return false;
   const installed = JSON.parse(record).packages;
   return Object.entries(JSON.parse(lockText).packages).every(([path, { version, optional }]) => {
+    // The packages of this repository are links, whatever their versions.
+    if (!path.includes('node_modules/')) return true;
     const found = installed[path];
-    return path === '' || (found === undefined ? optional === true : found.version === version);
+    return found === undefined ? optional === true : found.version === version;
   });
 }
 

@@ -1,0 +1,34 @@
+/** `npm run record-release`: adds what the present commit stores and offers to test/fixtures/releases/, where later releases are held to it. */
+import { execFileSync } from 'node:child_process';
+import { cpSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { packageVersion } from '../../src/server/process/package-version.ts';
+import { directoryUntilExit, program } from '../../test/support/daemon.ts';
+import { releases, releasesFolder } from '../../test/support/releases.ts';
+import { recordStoredData } from './stored-data.ts';
+import { surface } from './surface.ts';
+
+function git(...args: string[]): string {
+  return execFileSync('git', args, { cwd: import.meta.dirname, encoding: 'utf8' }).trim();
+}
+
+function refuse(why: string): never {
+  process.stderr.write(`dqlited: ${why}\n`);
+  process.exit(1);
+}
+
+const version = packageVersion();
+const earlier = releases().find((release) => release.version === version);
+if (earlier !== undefined) {
+  refuse(`${earlier.commit} is version ${version} already: give this release its own number`);
+}
+if (git('status', '--porcelain') !== '') refuse('a release is a commit: commit the changes first');
+
+// A failure leaves no half of a release among the fixtures.
+const fresh = directoryUntilExit();
+await recordStoredData(program, fresh);
+writeFileSync(join(fresh, 'surface.txt'), `${surface().join('\n')}\n`);
+writeFileSync(join(fresh, 'version'), `${version}\n`);
+const folder = join(releasesFolder, git('rev-parse', '--short=8', 'HEAD'));
+cpSync(fresh, folder, { recursive: true });
+process.stdout.write(`${folder}\n`);

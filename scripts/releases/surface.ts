@@ -1,0 +1,90 @@
+/** Lists what this checkout offers to programs and operators, one line for each thing. A later release must have every line. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import type { Command } from 'commander';
+import { errorTable } from '../../src/base/errors.ts';
+import { createProgram } from '../../src/cli/program.ts';
+import { routeTable, type ServerView } from '../../src/server/http/route-table.ts';
+import { metrics } from '../../src/server/metrics/metrics.ts';
+import { fileKeyOf, settingNames, variableOf } from '../../src/server/settings/options.ts';
+import { exportLines } from './exports.ts';
+
+const root = join(import.meta.dirname, '../..');
+
+/** The source of each module that programs import. */
+const modules = {
+  '@dqlited/client': 'packages/client/src/index.ts',
+  '@dqlited/kysely': 'packages/kysely/src/index.ts',
+  dqlited: 'packages/client/src/index.ts',
+  'dqlited/server': 'src/embedded/index.ts',
+  'dqlited/testing': 'src/testing/index.ts',
+};
+
+/** The lines, sorted. Each begins with the kind of the thing, such as `flag` or `metric`. */
+export function surface(): string[] {
+  const stream = new PassThrough();
+  const program = createProgram({ in: stream, out: stream, err: stream, environment: {} }, '0');
+  const lines = [
+    ...commandLines(program, 'dqlited'),
+    ...settingNames.map((name) => `env ${variableOf(name)}`),
+    ...settingNames.map((name) => `config-key ${fileKeyOf(name)}`),
+    ...variablesInSources().map((name) => `env ${name}`),
+    ...routeTable(anyServer()).map(({ method, path }) => `http ${method} ${path}`),
+    ...metrics.map(({ name, type }) => `metric ${name} ${type}`),
+    ...Object.entries(errorTable).map(([name, { wire }]) => `error ${name} ${wire}`),
+    ...['.', 'packages/client', 'packages/kysely'].flatMap(packageLines),
+    ...exportLines(root, modules),
+  ];
+  return [...new Set(lines)].sort();
+}
+
+function* commandLines(command: Command, name: string): Generator<string> {
+  yield `command ${name}`;
+  for (const alias of command.aliases()) yield `command-alias ${name} ${alias}`;
+  for (const at of command.registeredArguments.keys()) yield `argument ${name} #${at + 1}`;
+  for (const { argChoices = [], envVar, long, short } of command.options) {
+    for (const flag of [long, short]) if (flag !== undefined) yield `flag ${name} ${flag}`;
+    for (const choice of argChoices) yield `flag-value ${name} ${long} ${choice}`;
+    if (envVar !== undefined) yield `env ${envVar}`;
+  }
+  for (const inner of command.commands) yield* commandLines(inner, `${name} ${inner.name()}`);
+}
+
+/** The variables that are in no table, because one place reads each. */
+function variablesInSources(): string[] {
+  const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.ts'))
+    .map((path) => join('src', path));
+  return ['native-aio/index.js', ...sources].flatMap((path) => {
+    const text = readFileSync(join(root, path), 'utf8');
+    const code = text.replace(/\/\*[\s\S]*?\*\/|^\s*\/\/.*/gm, '');
+    return (
+      code.match(/\b(DQLITED_[A-Z_]+|AWS_[A-Z_0-9]+|LIBDQLITE_TRACE|NO_COLOR|NATIVE_AIO)\b/g) ?? []
+    );
+  });
+}
+
+/** Stands for each part of a server. The table of routes only hands the parts to constructors. */
+function anyServer(): ServerView {
+  const any: unknown = new Proxy(() => {}, {
+    get: (_, key) => (key === Symbol.toPrimitive ? () => 1 : any),
+    apply: () => any,
+  });
+  return any as ServerView;
+}
+
+interface Manifest {
+  readonly name: string;
+  readonly exports: Readonly<Record<string, object>>;
+  readonly bin?: object;
+}
+
+function packageLines(folder: string): string[] {
+  const text = readFileSync(join(root, folder, 'package.json'), 'utf8');
+  const { bin = {}, exports, name }: Manifest = JSON.parse(text);
+  const entries = Object.entries(exports).flatMap(([path, conditions]) =>
+    Object.keys(conditions).map((condition) => `package ${name}${path.slice(1)} ${condition}`),
+  );
+  return [...entries, ...Object.keys(bin).map((program) => `bin ${program}`)];
+}

@@ -1,0 +1,29 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { surface } from '../../scripts/releases/surface.ts';
+import { releases } from '../support/releases.ts';
+
+const offered = new Set(surface());
+
+for (const { commit, folder } of releases()) {
+  if (!existsSync(join(folder, 'surface.txt'))) continue;
+  t.test(`each command, flag, variable, route, metric and export of ${commit} is there`, (t) => {
+    const promised = readFileSync(join(folder, 'surface.txt'), 'utf8').trimEnd().split('\n');
+    t.strictSame(
+      promised.filter((line) => !offered.has(line)),
+      [],
+    );
+    t.end();
+  });
+}
+
+t.test('the packages of a release have one version', (t) => {
+  const read = (path) => JSON.parse(readFileSync(join(import.meta.dirname, '../..', path), 'utf8'));
+  const { version } = read('package.json');
+  for (const name of ['client', 'kysely', 'console']) {
+    t.equal(read(`packages/${name}/package.json`).version, version, name);
+  }
+  t.equal(read('package-lock.json').version, version, 'the lock file');
+  t.end();
+});
