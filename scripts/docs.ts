@@ -17,7 +17,6 @@ import {
   describeTraceParts,
   printSettingsType,
 } from '../src/server/settings/options-docs.ts';
-import { describeSuites } from '../test/suites/suites.ts';
 import { architecturePicture } from './architecture-picture.ts';
 
 /** A part of a document that comes from the code. It is between `<!-- begin MARKER -->` and `<!-- end MARKER -->`. */
@@ -42,7 +41,6 @@ const printedParts: readonly PrintedPart[] = [
   { file: wireProtocol, marker: 'roles', print: describeRoles },
   { file: wireProtocol, marker: 'peer messages', print: () => peerHeaders.describe() },
   { file: wireProtocol, marker: 'commands', print: () => commands.describe() },
-  { file: 'docs/client.md', marker: 'suites', print: describeSuites },
   { file: 'docs/errors.md', marker: 'errors', print: describeErrors },
   { file: 'docs/configuration.md', marker: 'settings', print: describeSettings },
   { file: 'docs/monitoring.md', marker: 'metrics', print: describeMetrics },
