@@ -28,8 +28,7 @@ export class Progress {
   finish(name, isOk, lines) {
     const took = seconds(this.#running.get(name));
     this.#running.delete(name);
-    // A repeated task was counted already.
-    this.#done = Math.min(this.#done + 1, this.#total);
+    this.#done += 1;
     const result = `${isOk ? 'ok' : 'not ok'} - ${name}`;
     this.print(`${result} (${took}, ${this.#done} of ${this.#total})`, ...lines);
     if (this.#out.isTTY) this.#showRunning();

@@ -1,11 +1,11 @@
 /**
- * `npm test`: sets up the checkout, checks types, lint and format, and runs every test. Prints a line for each file, the report of
- * each failure, and at the end what did not run. test.log keeps all reports. The last line is `N passed, N failed[, N skipped]`.
- * Arguments are test files: `npm test -- test/server/config.test.ts`.
+ * `npm test`: sets up the checkout, checks types, lint and format, and runs the tests as test/plan.ts says. Prints a line with the time
+ * of each file, the report of each failure, and at the end what did not run. test.log keeps all reports and times. The last line is
+ * `N passed, N failed[, N skipped]`. Each file runs once. Arguments are test files: `npm test -- test/server/config.test.ts`.
  */
 import { spawn } from 'node:child_process';
 import { createWriteStream, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { Progress } from './progress.mjs';
@@ -17,10 +17,14 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const PARALLEL = 2;
 /** A test has a timeout of its own. This timeout ends a file that hangs in a loop, where no timer of its own can run. */
 const FILE_TIMEOUT_MS = 20 * 60_000;
-/** Most files that run once more. If more fail, the machine is not the reason. */
-const MOST_REPEATED = 5;
-/** The folders with the longest files. They run first, because a long file at the end would run alone. */
-const longFolders = ['sim', 'mixed', 'cluster', 'durability'];
+/** How many of the slowest files the end of a run names. */
+const SLOWEST_SHOWN = 10;
+
+// biome-ignore lint/style/noProcessEnv: the tests inherit the environment
+const inherited = process.env;
+const isCi = Boolean(inherited.CI);
+/** The tools of others that tests run must not report to their makers. */
+const noTelemetry = { DO_NOT_TRACK: '1', CHECKPOINT_DISABLE: '1' };
 
 const checks = [
   { name: 'types', args: ['node_modules/typescript/bin/tsc', '-p', '.'] },
@@ -37,83 +41,71 @@ const checks = [
 const counts = { passed: 0, failed: 0, skipped: 0 };
 /** What the tests did not run, or ran only in part. */
 const leftOut = [];
-/** Files of tests that failed, and run once more. */
-const repeated = [];
+/** The names of the tasks that failed. */
+const failedTasks = [];
+/** How long each task took. */
+const times = [];
 
 await setUpOrExit();
-const named = process.argv.slice(2);
-const files = named.length > 0 ? named : testFiles();
-const tests = files.map((name) => ({
+// The loader for TypeScript is there only after the set-up.
+const { tsImport } = await import('tsx/esm/api');
+const plan = await tsImport('../test/plan.ts', import.meta.url);
+
+const named = process.argv.slice(2).map((path) => relative(root, resolve(path)));
+const tests = (named.length > 0 ? named : plannedFiles()).map((name) => ({
   name,
   isTest: true,
   args: ['--import=./scripts/typescript.mjs', name],
 }));
 const tasks = [...(named.length > 0 ? [] : checks), ...tests];
 
-const log = createWriteStream(join(root, 'test.log'));
+const log = createWriteStream('test.log');
 const progress = new Progress(tasks.length);
-const waiting = tasks.values();
-await Promise.all(Array.from({ length: PARALLEL }, runTasks));
-const unstable = await repeatAlone();
+const together = tasks.filter(({ name }) => !plan.runsAlone(name)).values();
+await Promise.all(Array.from({ length: PARALLEL }, () => runTasks(together)));
+await runTasks(tasks.filter(({ name }) => plan.runsAlone(name)));
 progress.end();
-log.end();
 
-if (unstable.length > 0) progress.print('Unstable, passed only when repeated:', ...unstable);
+const slowestFirst = times
+  .sort((a, b) => b.seconds - a.seconds)
+  .map(({ name, seconds }) => `${seconds.toFixed(1).padStart(8)} s  ${name}`);
+log.end(`# Times\n${slowestFirst.join('\n')}\n`);
+if (named.length === 0) progress.print('Slowest:', ...slowestFirst.slice(0, SLOWEST_SHOWN));
 if (leftOut.length > 0) progress.print('Not run, or run in part:', ...leftOut);
+if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks.map((name) => `  ${name}`));
 const { passed, failed, skipped } = counts;
 progress.print(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
 process.exitCode = failed > 0 ? 1 : 0;
 
-function testFiles() {
-  const rank = (path) => {
-    const index = longFolders.indexOf(path.split('/')[1]);
-    return index < 0 ? longFolders.length : index;
-  };
-  return (
-    readdirSync(join(root, 'test'), { recursive: true })
-      // Packages that tests have installed may bring tests of their own.
-      .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
-      .map((path) => join('test', path))
-      .sort((a, b) => rank(a) - rank(b) || (a < b ? -1 : 1))
-  );
+/** The files of this run, in the order in which they begin. A long file that is left out counts as one skip. */
+function plannedFiles() {
+  const all = readdirSync(join(root, 'test'), { recursive: true })
+    // Packages that tests have installed may bring tests of their own.
+    .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
+    .map((path) => join('test', path))
+    .sort((a, b) => plan.rank(a) - plan.rank(b) || (a < b ? -1 : 1));
+  if (isCi) return all;
+  const long = all.filter(plan.isLong);
+  counts.skipped += long.length;
+  leftOut.push(`  ${long.length} long files, which test/plan.ts names: they run with CI=1`);
+  return all.filter((file) => !long.includes(file));
 }
 
 /** Runs the tasks that still wait, one after the other. */
-async function runTasks() {
-  for (const task of waiting) {
-    progress.begin(task.name);
-    const { code, lines } = await run(task.args);
-    log.write(`# Subtest: ${task.name}\n${lines.join('\n')}\n\n`);
-    const isRepeated = task.isTest && code !== 0 && repeated.length < MOST_REPEATED;
-    if (isRepeated && mayBeUnstable(lines)) {
-      repeated.push(task);
-      progress.finish(task.name, false, [...failures(lines), '  It runs again at the end, alone.']);
-      continue;
-    }
-    const problems = task.isTest ? countTests(task.name, code, lines) : countCheck(code, lines);
-    progress.finish(task.name, code === 0, problems);
-  }
-}
-
-/**
- * Tests with real servers depend on the machine, and fail now and then when it is busy. A test with a seed does not: what it found
- * once is a fault, although another seed would pass.
- */
-function mayBeUnstable(lines) {
-  return !lines.some((line) => /\b[A-Z]+_SEED=/.test(line));
-}
-
-/** Runs the files that failed once more, each alone. Only this run counts. Returns the names of those that pass now. */
-async function repeatAlone() {
-  const passed = [];
-  for (const { name, args } of repeated) {
+async function runTasks(waiting) {
+  for (const { name, isTest, args } of waiting) {
     progress.begin(name);
+    const startedAt = performance.now();
     const { code, lines } = await run(args);
-    log.write(`# Subtest: ${name}, repeated\n${lines.join('\n')}\n\n`);
-    progress.finish(name, code === 0, countTests(name, code, lines));
-    if (code === 0) passed.push(`  ${name}`);
+    const seconds = (performance.now() - startedAt) / 1000;
+    times.push({ name, seconds });
+    log.write(`# Subtest: ${name} (${seconds.toFixed(1)} s)\n${lines.join('\n')}\n\n`);
+    const failedBefore = counts.failed;
+    const problems = isTest ? countTests(name, code, lines) : countCheck(code, lines);
+    const isOk = counts.failed === failedBefore;
+    if (!isOk) failedTasks.push(name);
+    progress.finish(name, isOk, problems);
   }
-  return passed;
 }
 
 /** Counts a check, and returns what to print of its output. */
@@ -130,20 +122,30 @@ function countTests(name, code, lines) {
   // A test that is left to be written counts as failed.
   const failed = of('fail') + of('todo');
   const hasCrashed = code !== 0 && failed === 0;
+  const skips = lines.flatMap(skipIn);
+  const isSilent = code === 0 && of('pass') + failed + skips.length === 0;
+  const forbidden = isCi ? skips.filter(({ reason }) => !plan.maySkip(name, reason)) : [];
   counts.passed += of('pass');
-  counts.failed += hasCrashed ? 1 : failed;
-  counts.skipped += of('skip');
-  leftOut.push(...lines.flatMap((line) => leftOutBy(line)).map((what) => `  ${name}: ${what}`));
+  counts.failed += (hasCrashed || isSilent ? 1 : failed) + forbidden.length;
+  counts.skipped += skips.length - forbidden.length;
+  // The comments are those of test/support/settings.ts.
+  const shortened = lines.flatMap((line) => /^# shortened: (.*)$/.exec(line)?.[1] ?? []);
+  const notRun = [...skips.map(({ test, reason }) => `${test}: ${reason}`), ...shortened];
+  leftOut.push(...notRun.map((what) => `  ${name}: ${what}`));
   const remarks = lines.flatMap((line) => /^\s*# told: (.*)$/.exec(line)?.[1] ?? []);
   if (hasCrashed) return lines;
-  return [...(failed > 0 ? failures(lines) : []), ...remarks.map((remark) => `  ${remark}`)];
+  if (isSilent) return [...lines, '  The file has reported no test.'];
+  return [
+    ...(failed > 0 ? failures(lines) : []),
+    ...forbidden.map(({ test, reason }) => `  test/plan.ts allows no skip of "${test}": ${reason}`),
+    ...remarks.map((remark) => `  ${remark}`),
+  ];
 }
 
-/** What a line of a report says about a test that did not run, or about an amount (see test/support/settings.ts). */
-function leftOutBy(line) {
-  const [, test, reason] = /^\s*ok \d+ - (.*?) # SKIP ?(.*)$/.exec(line) ?? [];
-  if (test !== undefined) return [`${test}: ${reason}`];
-  return /^# shortened: (.*)$/.exec(line)?.[1] ?? [];
+/** The skip that a line of a report tells of, in a list of one or none. A plan without tests skips all of them. */
+function skipIn(line) {
+  const found = /^\s*(?:ok \d+(?: - (.*?))?|1\.\.0) # SKIP ?(.*)$/.exec(line);
+  return found === null ? [] : [{ test: found[1] ?? 'all tests', reason: found[2] }];
 }
 
 /** The lines of a report without those of tests that passed. */
@@ -153,8 +155,7 @@ function failures(lines) {
 
 /** Runs a script with Node, and returns its exit code and the lines of its output. */
 function run(args) {
-  // biome-ignore lint/style/noProcessEnv: the tests inherit the environment
-  const env = { ...process.env, TAP_TIMEOUT: '120' };
+  const env = { ...inherited, ...noTelemetry, TAP_TIMEOUT: '300' };
   const stdio = ['ignore', 'pipe', 'pipe'];
   const child = spawn(process.execPath, args, { cwd: root, stdio, env });
   const timer = setTimeout(() => child.kill('SIGKILL'), FILE_TIMEOUT_MS);

@@ -35,9 +35,6 @@ export function diskConformance(
   t.test(`${name}: log files take durable writes`, async (t) => {
     await log(t, await make(t));
   });
-  t.test(`${name}: createLog makes a file of zeros`, async (t) => {
-    await madeLog(t, await make(t));
-  });
   t.test(`${name}: its checksum equals that of crc.ts`, async (t) => {
     const { disk } = await make(t);
     const bytes = Buffer.from(Array.from({ length: 5000 }, (_, at) => (at * at) >> 3));
@@ -135,11 +132,13 @@ async function log(t: Test, { disk, directory, real }: DiskUnderTest): Promise<v
   if (real) t.same(await readdir(directory), ['log'], 'no other file is left behind');
 }
 
-async function madeLog(t: Test, { disk, directory }: DiskUnderTest): Promise<void> {
-  if (disk.createLog === undefined) return void t.pass('this disk has no createLog');
+/** The test for a disk that has the optional `createLog`. */
+export async function createLogConformance(t: Test, disk: Disk): Promise<void> {
+  const directory = await realDirectory(t);
+  if (disk.createLog === undefined) throw new Error('this disk has no createLog');
   for (const name of ['first', 'second']) {
     const file = await disk.createLog(directory, name, 40 * blockBytes);
-    if (file === undefined) return void t.pass('no direct I/O in this directory');
+    if (file === undefined) return void t.pass(t.name, { skip: 'no direct I/O here' });
     const path = join(directory, name);
     const expected = Buffer.alloc(40 * blockBytes);
     t.ok((await readWhole(disk, path)).equals(expected), 'zeros');

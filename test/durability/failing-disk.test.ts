@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -8,18 +7,13 @@ import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.t
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { freePort, type ServerProcess } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';
+import { smallFileSystem } from '../support/small-file-system.ts';
 import { SqlConnection, WireFailure } from '../support/sql-connection.ts';
 
 t.setTimeout(240_000);
 
-/** Mounts a file system of 48 MiB. The zeroed segments of a server take 24 MiB of it. Undefined without root's rights. */
-async function smallFileSystem(t: Test): Promise<string | undefined> {
-  const place = await temporaryDirectory(t);
-  const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=48m', 'tmpfs', place]);
-  if (mounted.status !== 0) return undefined;
-  t.teardown(() => void spawnSync('umount', ['-l', place]));
-  return place;
-}
+/** The zeroed segments of a server take half of it. */
+const DISK_MIB = 48;
 
 /** Fills the file system. */
 function fill(path: string): void {
@@ -60,11 +54,8 @@ function killLater(t: Test, daemon: ServerProcess): ServerProcess {
 t.test(
   'a server with a full disk refuses writes, answers reads, and recovers by itself',
   async (t) => {
-    const place = await smallFileSystem(t);
-    if (place === undefined) {
-      t.pass('skipped: only root can mount a small file system');
-      return;
-    }
+    const place = await smallFileSystem(t, DISK_MIB);
+    if (place === undefined) return;
     const directory = join(place, 'data');
     mkdirSync(directory);
     const daemon = killLater(t, await startDaemon({ directory }));
@@ -113,11 +104,8 @@ async function until(what: string, check: () => Promise<boolean>): Promise<void>
 t.test(
   'a follower with a full disk does not stop the others, can vote, and catches up by itself',
   async (t) => {
-    const place = await smallFileSystem(t);
-    if (place === undefined) {
-      t.pass('skipped: only root can mount a small file system');
-      return;
-    }
+    const place = await smallFileSystem(t, DISK_MIB);
+    if (place === undefined) return;
     const full = join(place, 'data');
     const [first, second] = [await temporaryDirectory(t), await temporaryDirectory(t)];
     mkdirSync(full);
@@ -167,11 +155,8 @@ t.test(
 );
 
 t.test('a leader with a full disk hands over to a server with space, once', ciOnly, async (t) => {
-  const place = await smallFileSystem(t);
-  if (place === undefined) {
-    t.pass('skipped: only root can mount a small file system');
-    return;
-  }
+  const place = await smallFileSystem(t, DISK_MIB);
+  if (place === undefined) return;
   const full = join(place, 'data');
   mkdirSync(full);
   const first = killLater(t, await startDaemon({ directory: full, id: 1 }));

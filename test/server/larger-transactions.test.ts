@@ -1,9 +1,9 @@
-import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect, type Database } from '../../packages/client/src/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { smallFileSystem } from '../support/small-file-system.ts';
 
 t.setTimeout(120_000);
 
@@ -62,13 +62,8 @@ t.test('a transaction may change more than the memory takes', async (t) => {
 });
 
 t.test('when the disk is full, only the large transaction fails', async (t) => {
-  const place = await temporaryDirectory(t);
-  const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=160m', 'tmpfs', place]);
-  if (mounted.status !== 0) {
-    t.pass('skipped: only root may mount a small file system');
-    return;
-  }
-  t.teardown(() => void spawnSync('umount', ['-l', place]));
+  const place = await smallFileSystem(t, 160);
+  if (place === undefined) return;
   const directory = join(place, 'data');
   mkdirSync(directory);
   const { daemon, database } = await open(directory);

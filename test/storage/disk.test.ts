@@ -4,7 +4,7 @@ import { durableInSteps } from '../../src/storage/disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 import { NativeDisk } from '../../src/storage/native-disk.ts';
 import { NodeDisk } from '../../src/storage/node-disk.ts';
-import { diskConformance, realDirectory } from '../conformance/disk.ts';
+import { createLogConformance, diskConformance, realDirectory } from '../conformance/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 
 diskConformance(t, 'node:fs', async (t) => ({
@@ -33,6 +33,11 @@ for (const backend of ['io_uring', 'thread'] as const) {
     const disk = new NativeDisk(addon, ioUring);
     t.teardown(() => disk.close());
     return { disk, directory: await realDirectory(t), real: true };
+  });
+  t.test(`${backend}: createLog makes a file of zeros`, async (t) => {
+    const disk = new NativeDisk(addon, ioUring);
+    t.teardown(() => disk.close());
+    await createLogConformance(t, disk);
   });
 }
 

@@ -1,6 +1,6 @@
 /**
- * How much of the long tests runs. `npm test` takes a person five minutes at most, on two processors. Where the variable CI is set,
- * every test runs in full, which takes about twenty minutes. At its end `npm test` prints what did not run.
+ * How much of the long tests runs. `npm test` should take a person about five minutes on two processors. Where the variable CI is set,
+ * every test runs in full. test/plan.ts decides the same for whole files. At its end `npm test` prints what did not run.
  */
 
 /** Tests read the environment only here. */

@@ -1,0 +1,55 @@
+import { spawnSync } from 'node:child_process';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { names, plannedPaths } from './plan.ts';
+import { temporaryDirectory } from './support/daemon.ts';
+import { outside } from './support/outside.ts';
+
+const runner = join(import.meta.dirname, '../scripts/test.mjs');
+
+/** Runs `npm test` on one file, in which `t` is the root test. */
+async function run(t: Test, body: string, ci: '' | '1') {
+  const cwd = await temporaryDirectory(t);
+  const file = join(cwd, 'one.test.mjs');
+  writeFileSync(file, `import t from '${import.meta.resolve('tap')}';\n${body}`);
+  const command = outside('env', [`CI=${ci}`, process.execPath, runner, file]);
+  const { status, stdout } = spawnSync(...command, { cwd, encoding: 'utf8' });
+  const log = readFileSync(join(cwd, 'test.log'), 'utf8');
+  return { status, stdout, log, total: stdout.trimEnd().split('\n').at(-1) };
+}
+
+t.test('a file that would pass the second time fails the run', async (t) => {
+  const body = `import { existsSync, writeFileSync } from 'node:fs';
+    const mark = new URL('mark', import.meta.url);
+    t.ok(existsSync(mark));
+    writeFileSync(mark, '');`;
+  const { status, total, log } = await run(t, body, '1');
+  t.strictSame([status, total], [1, '0 passed, 1 failed']);
+  t.match(log, /# Times\n +\d+\.\d s {2}.*one\.test\.mjs/);
+});
+
+t.test('a skip counts as a skip, and fails CI unless it is listed', async (t) => {
+  const body = `t.pass('runs');
+    t.test('outer', async (t) => t.pass('inner', { skip: 'a tool is missing' }));`;
+  t.match(await run(t, body, ''), { status: 0, total: /^1 passed, 0 failed, 1 skipped$/ });
+  t.match(await run(t, body, '1'), {
+    status: 1,
+    total: /^1 passed, 1 failed$/,
+    stdout: 'allows no skip of "inner": a tool is missing',
+  });
+});
+
+t.test('a file that ends before its first test fails the run', async (t) => {
+  t.match(await run(t, 'process.exit(0);', ''), { status: 1, total: /^0 passed, 1 failed$/ });
+});
+
+t.test('each entry of the plan names a file', async (t) => {
+  const files = readdirSync(import.meta.dirname, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .flatMap(({ name }) =>
+      readdirSync(join(import.meta.dirname, name)).map((file) => `test/${name}/${file}`),
+    );
+  const unused = plannedPaths.filter((entry) => !files.some((file) => names(entry, file)));
+  t.strictSame(unused, []);
+});
