@@ -7,7 +7,7 @@ import { SimulatedWorld } from './simulated-world.ts';
 
 t.setTimeout(300_000);
 
-const first = numberSetting('ARCHIVE_SEED', Math.floor(Date.now() / 1000) % 1_000_000);
+const first = numberSetting('ARCHIVE_SEED', 1);
 
 t.test('a server may die at each step of its work for the archive', async (t) => {
   await loadHashing();

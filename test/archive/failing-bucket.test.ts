@@ -21,6 +21,7 @@ t.test('writes go on when the bucket fails', { skip: versitygw.missing ?? false 
     until(
       async () => ((await archive())?.ageMs ?? Number.POSITIVE_INFINITY) < 2000,
       () => 'the archive is up to date',
+      3,
     );
 
   await untilFresh();
@@ -34,6 +35,7 @@ t.test('writes go on when the bucket fails', { skip: versitygw.missing ?? false 
     await until(
       async () => mood === 'slow' || /bucket/.test((await archive())?.problem ?? ''),
       () => `the status names the bucket when it is ${mood}`,
+      3,
     );
     await load.more(50);
     server.mood = 'works';

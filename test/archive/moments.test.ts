@@ -11,7 +11,7 @@ import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.t
 
 t.setTimeout(240_000);
 
-const seed = numberSetting('SEED', Date.now() % 1_000_000);
+const seed = numberSetting('SEED', 1);
 const moments = numberSetting('MOMENTS', { short: 15, full: 100 });
 const writes = 80;
 

@@ -88,6 +88,8 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
   const isFile = (path: string): boolean => !path.endsWith('.sock');
   await cp(servers.directory(2), directory, { recursive: true, filter: isFile });
   await servers.start(2);
+  // The copy is refused only when the original answers the leader.
+  await untilThreeVoters(servers);
   const flags = ['--cluster', servers.addresses.join()];
   const port = await lastingPort();
   const copy = launchServer(daemonCommand({ id: 'generated', directory, port, flags }));
@@ -100,7 +102,7 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
     async () => {
       const overview = await askControl(directory, 'overview', 10_000).catch(() => undefined);
       advice = overview?.advice ?? [];
-      return advice[0] === `this server waits for its cluster: ${because}`;
+      return advice.includes(`this server waits for its cluster: ${because}`);
     },
     () => `the copy says why it waits, not ${advice}\n${copy.server.log()}`,
   );

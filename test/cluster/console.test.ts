@@ -7,7 +7,7 @@ import { browserProgram } from '../interop/tools.ts';
 import { until } from '../support/until.ts';
 import { TestCluster } from './test-cluster.ts';
 
-t.setTimeout(240_000);
+t.setTimeout(600_000);
 
 const tool = browserProgram();
 const pages = ['', 'databases', 'databases/shop', 'sql/shop', 'activity', 'members', 'server'];
@@ -21,6 +21,7 @@ async function open(
 ): Promise<Page> {
   const context = await browser.newContext(options);
   t.teardown(() => context.close());
+  context.setDefaultTimeout(90_000);
   const page = await context.newPage();
   page.on('pageerror', (error) => t.fail(error.message));
   page.on('console', (message) => {
@@ -95,7 +96,10 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     await cells.first().waitFor();
     t.same(await cells.allTextContents(), ['30', '4', '100']);
     await page.getByRole('button', { name: 'total' }).press('Enter');
-    t.same(await cells.allTextContents(), ['4', '30', '100']);
+    await until(
+      async () => (await cells.allTextContents()).join() === '4,30,100',
+      () => 'the rows are sorted',
+    );
     const download = page.waitForEvent('download');
     await page.getByRole('button', { name: 'CSV' }).click();
     t.equal(readFileSync(await (await download).path(), 'utf8'), 'total\r\n4\r\n30\r\n100\r\n');

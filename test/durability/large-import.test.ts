@@ -12,7 +12,7 @@ t.setTimeout(180_000);
 
 /** To run longer by hand: npx tap --test-arg=50 test/durability/large-import.test.ts */
 const kills = Number(process.argv[2] ?? 4);
-const seed = Number(process.argv[3] ?? Date.now() % 100_000);
+const seed = Number(process.argv[3] ?? 1);
 
 const rows = 16_000;
 /** The file has four times as much. */

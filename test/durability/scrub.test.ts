@@ -76,13 +76,20 @@ t.test('a server finds what its disk has damaged, and repairs it while it runs',
     // The scrub has the lowest priority: beside other tests one round took 40 seconds.
     3,
   );
-  const { scrub } = await cluster.status(damaged);
-  // The new snapshot may remove the damaged segment of the log before somebody looks at it.
-  t.ok(scrub.damaged >= 3, `${scrub.damaged} places were found`);
-  t.match(damaged.process.log(), /page 2\d\d\d of the database .* is damaged.*repaired/);
+  // The status and the log tell of a repair only after the file has changed.
+  await until(
+    // The new snapshot may remove the damaged segment of the log before somebody looks at it.
+    async () => (await cluster.status(damaged)).scrub.damaged >= 3,
+    () => 'the status counts three damaged places',
+  );
+  await until(
+    () => /page 2\d\d\d of the database .* is damaged.*repaired/.test(damaged.process.log()),
+    () => `the log tells of the repair\n${damaged.process.log()}`,
+  );
 
   await damaged.process.kill();
   await cluster.start(damaged);
+  await cluster.untilApplied();
   t.match(damaged.process.log(), /the databases come from the checkpoint/);
   await cluster.members.transfer(BigInt(damaged.id));
   let later: SqlConnection | undefined;

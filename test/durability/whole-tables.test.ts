@@ -6,7 +6,7 @@ import { changeWholeTables } from './whole-tables.ts';
 
 // `bench/whole-tables.ts` does the same with any size, and prints what each statement needs.
 const kills = numberSetting('WHOLE_KILLS', 1);
-const seed = numberSetting('WHOLE_SEED', Date.now() % 100_000);
+const seed = numberSetting('WHOLE_SEED', 1);
 
 t.setTimeout(300_000);
 

@@ -6,7 +6,7 @@ import { buildPackage, debianTree } from './debian.ts';
 import { command, Machine } from './machine.ts';
 
 /** Debian is downloaded, and a package of 50 MB is built twice. */
-t.setTimeout(300_000);
+t.setTimeout(900_000);
 
 const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
 

@@ -10,7 +10,7 @@ import { command, Machine } from './machine.ts';
 const root = join(import.meta.dirname, '../..');
 const page = readFileSync(join(root, 'docs/install.md'), 'utf8');
 /** Debian is downloaded, and the package is built. */
-t.setTimeout(300_000);
+t.setTimeout(900_000);
 
 const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
 

@@ -10,7 +10,7 @@ import { seekAll } from './seek.ts';
 const seedsLimit = numberSetting('SIM_PLANTED', 0);
 const all = seedsLimit > 0;
 
-t.setTimeout(all ? 4 * 3600 * 1000 : 300_000);
+t.setTimeout(all ? 4 * 3600 * 1000 : 900_000);
 
 t.test('the source still holds the text that each planted bug replaces', (t) => {
   for (const bug of Object.values(plantedBugs)) planted(bug);

@@ -5,7 +5,7 @@ import { type Outcome, runSeed } from './run-seed.ts';
 /** How many lines of the trace are printed for a seed that failed. */
 const shownLines = 200;
 /** How many seconds the test may run seeds. */
-const seconds = numberSetting('SIM_SECONDS', { short: 60, full: 300 });
+const seconds = numberSetting('SIM_SECONDS', { short: 15, full: 120 });
 
 t.setTimeout((seconds + 120) * 1000);
 

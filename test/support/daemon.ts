@@ -55,7 +55,8 @@ export async function daemonFor(t: Test, flags: readonly string[] = []): Promise
 /** An empty directory. The end of the test removes it. */
 export async function temporaryDirectory(t: Test): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'dqlited-test-'));
-  t.teardown(() => rm(directory, { recursive: true, force: true }));
+  // A server that is being killed may still make a file in it.
+  t.teardown(() => rm(directory, { recursive: true, force: true, maxRetries: 5 }));
   return directory;
 }
 
