@@ -3,6 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { headlineOf } from '../bench/overview/page.ts';
 import { describeErrors } from '../src/base/errors.ts';
 import { commands } from '../src/protocol/commands.ts';
 import { describeOpenFlags } from '../src/protocol/open-flags.ts';
@@ -41,6 +42,7 @@ const printedParts: readonly PrintedPart[] = [
   { file: wireProtocol, marker: 'roles', print: describeRoles },
   { file: wireProtocol, marker: 'peer messages', print: () => peerHeaders.describe() },
   { file: wireProtocol, marker: 'commands', print: () => commands.describe() },
+  { file: 'README.md', marker: 'figures', print: () => headlineOf(read('docs/benchmarks.md')) },
   { file: 'docs/errors.md', marker: 'errors', print: describeErrors },
   { file: 'docs/configuration.md', marker: 'settings', print: describeSettings },
   { file: 'docs/monitoring.md', marker: 'metrics', print: describeMetrics },
@@ -59,10 +61,10 @@ const printedFiles: readonly { readonly file: string; readonly print: () => stri
 export function printedPages(): { file: string; present: string; wanted: string }[] {
   const files = [...new Set(printedParts.map(({ file }) => file))];
   const whole = printedFiles.map(({ file, print }) => {
-    return { file, present: readFileSync(join(root, file), 'utf8'), wanted: print() };
+    return { file, present: read(file), wanted: print() };
   });
   const pages = files.map((file) => {
-    const present = readFileSync(join(root, file), 'utf8');
+    const present = read(file);
     let wanted = present;
     for (const part of printedParts) {
       if (part.file === file) wanted = replaced(wanted, part);
@@ -82,7 +84,12 @@ export function replaced(page: string, { file, marker, print }: PrintedPart): st
   return `${page.slice(0, from + begin.length)}\n${print()}\n${page.slice(to)}`;
 }
 
-function main(check: boolean): void {
+function read(file: string): string {
+  return readFileSync(join(root, file), 'utf8');
+}
+
+/** Writes the documents that are out of date. With `check` it only reports them. */
+export function printDocuments(check: boolean): void {
   for (const { file, present, wanted } of printedPages()) {
     if (present === wanted) continue;
     if (check) process.exitCode = 1;
@@ -92,5 +99,5 @@ function main(check: boolean): void {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  main(process.argv.includes('--check'));
+  printDocuments(process.argv.includes('--check'));
 }

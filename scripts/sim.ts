@@ -8,7 +8,7 @@ import { runSeed } from '../test/sim/run-seed.ts';
 import { type Found, seekAll } from '../test/sim/seek.ts';
 import { replaced } from './docs.ts';
 
-const page = { file: 'docs/simulation.md', marker: 'planted bugs' };
+const page = { file: 'test/sim/README.md', marker: 'planted bugs' };
 
 const program = new Command('npm run sim --')
   .description(

@@ -7,7 +7,7 @@ import { settingNames, settingOf } from '../src/server/settings/options.ts';
 /**
  * Room → rooms that it may import. A room is a folder of `src`, `src/gateway` or `src/server`, or the client
  * library.
- * docs/architecture.md has the same table. No two rooms may import each other, directly or through others.
+ * docs/architecture.md says what each holds. No two rooms may import each other, directly or through others.
  */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
   base: [],
@@ -249,24 +249,44 @@ t.test('the architecture page names files that exist, and every room', (t) => {
   t.end();
 });
 
-t.test('links between the documents lead somewhere', (t) => {
-  const pages = [
-    'README.md',
-    'CONTRIBUTING.md',
-    ...['docs', 'packages'].flatMap(filesUnder),
-  ].filter((path) => path.endsWith('.md'));
-  const broken = pages.flatMap((page) =>
-    [...read(page).matchAll(/\]\((?!https?:|#)([^)#]+)/g)]
-      .map(([, target = '']) => target)
-      .filter(
-        (target) =>
-          statSync(resolve(root, dirname(page), target), { throwIfNoEntry: false }) === undefined,
-      )
-      .map((target) => `${page} -> ${target}`),
+const markdownUnder = (folder: string) => filesUnder(folder).filter((path) => path.endsWith('.md'));
+const manual = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...markdownUnder('docs')];
+
+t.test('the manual has at most 50 000 words, as wc counts them', (t) => {
+  const words = manual.flatMap((page) => read(page).match(/\S+/g) ?? []).length;
+  t.ok(words <= 50_000, `${words} words`);
+  t.end();
+});
+
+t.test('links between the documents lead to a file, and to a heading in it', (t) => {
+  const others = ['packages', 'examples', 'bench', 'test', 'native-aio'].flatMap(markdownUnder);
+  const broken = [...manual, 'SECURITY.md', ...others].flatMap((page) =>
+    [...proseOf(page).matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)/g)]
+      .filter(([, target = '', anchor]) => {
+        const path = target === '' ? page : join(dirname(page), target);
+        if (statSync(join(root, path), { throwIfNoEntry: false }) === undefined) return true;
+        return anchor !== undefined && !anchorsOf(path).includes(anchor);
+      })
+      .map(([link]) => `${page}: ${link}`),
   );
   t.strictSame(broken, []);
   t.end();
 });
+
+/** A page without its blocks of code. */
+function proseOf(page: string): string {
+  return read(page).replace(/^```.*?^```/gms, '');
+}
+
+/** The anchors that GitHub makes of the headings of a page. */
+function anchorsOf(page: string): string[] {
+  return [...proseOf(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  );
+}
 
 t.test('every setting is explained in one sentence', (t) => {
   const wrong = settingNames.filter((name) => {

@@ -43,8 +43,8 @@ export function roundsOf({ answers }: Results): number {
   return new Set(answers.map(({ round }) => round)).size;
 }
 
-/** docs/benchmarks.md */
-export function pageOf(results: Results): string {
+/** The part of docs/benchmarks.md that a run of the overview replaces. */
+export function overviewOf(results: Results): string {
   const { answers, date, doors, machine, seconds } = results;
   const servers = [...results.servers, ...doors];
   const [ours = '', ...others] = servers;
@@ -61,32 +61,36 @@ export function pageOf(results: Results): string {
     question.title,
     ...others.map((other) => textOf(advantageOver(other, question, results))),
   ]);
-  return `# Benchmarks
+  return `![How many times better ${ours} is than other servers, for each question](pictures/benchmarks.svg)
 
-Three servers of each kind ran on one machine, with their defaults, and every acknowledged write was on disk.
-
-![How many times better ${ours} is than other servers, for each question](pictures/benchmarks.svg)
-
-## Figures
-
-Medians of ${roundsOf(results)} rounds:
+Three servers of each kind with their defaults, on ${machine}, on ${date.slice(0, 10)}. Medians of ${roundsOf(results)} rounds, each load for ${seconds} s after a warm-up:
 
 ${table([['', ...servers], ...figures])}
-## Ratios
+How many times better ${ours} was, with the lowest and the highest ratio of a round. Below 1 the other server was better:
 
-How many times better ${ours} was. Below 1 the other server was better. In brackets are the lowest and the highest ratio of a round.
+${table([['', ...others], ...ratios]).trimEnd()}`;
+}
 
-${table([['', ...others], ...ratios])}
-## How it was measured
+/** The questions that the README repeats. */
+const headlines = ['insert@64', 'read@64', 'failover', 'memory'];
 
-On ${machine}, on ${date.slice(0, 10)}; each load ran for ${seconds} s after a warm-up. The load program shares the processors with the
-servers. It uses the Go client of each server, and talks to the leader. ${doors.join(' and ')} are other ways into the same servers. Reads of
-etcd and dqlited are linearizable; C dqlite and rqlite answer with what their leader has. C dqlite refuses many writes that come at the
-same time, and the client repeats them.
-
-\`npm run bench -- overview\` repeats everything, and writes this page. [bench/README.md](../bench/README.md) explains the
-benchmarks, and [performance.md](performance.md) where the time goes.
-`;
+/** The table of the README: some rows of the overview in docs/benchmarks.md, without the other ways into our server. */
+export function headlineOf(page: string): string {
+  const [, overview = ''] = page.split('<!-- begin overview -->');
+  const [head = [], ...rows] = (overview.match(/^\|.*\|$/gm) ?? []).map((line) =>
+    line
+      .split('|')
+      .slice(1, -1)
+      .map((cell) => cell.trim()),
+  );
+  const chosen = headlines.map((headline) => {
+    const title = questions.find(({ name }) => name === headline)?.title;
+    const row = rows.find(([first]) => first === title);
+    if (row === undefined) throw new Error(`the overview has no figures for ${headline}`);
+    return row;
+  });
+  const isShown = (_: string, at: number): boolean => !head[at]?.startsWith(`${head[1]} by `);
+  return table([head, ...chosen].map((row) => row.filter(isShown))).trimEnd();
 }
 
 function textOf(spread: Spread | undefined): string {

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { cpus, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { printDocuments, replaced } from '../../scripts/docs.ts';
 import { TestAuthority } from '../../test/support/certificates.ts';
 import { program } from '../../test/support/daemon.ts';
 import { dqliteServers, type RunningCluster } from '../contestant.ts';
@@ -13,7 +14,7 @@ import { rqlite } from '../rqlite.ts';
 import { surroundingsFor } from '../surroundings.ts';
 import { number } from '../table.ts';
 import { askAll, type Entrant } from './measure.ts';
-import { type Answer, pageOf, type Results } from './page.ts';
+import { type Answer, overviewOf, type Results } from './page.ts';
 import { pictureOf } from './picture.ts';
 import { questions } from './questions.ts';
 
@@ -28,11 +29,15 @@ export interface OverviewOptions {
 const root = join(import.meta.dirname, '../..');
 const results = join(root, 'bench/results');
 
-/** Measures dqlited beside all other servers that can run here, and writes docs/benchmarks.md and its picture. */
+/** Measures dqlited beside all other servers that can run here, and writes the overview in docs/benchmarks.md and its picture. */
 export async function measureOverview(options: OverviewOptions): Promise<void> {
   const all = options.report === undefined ? await measure(options) : merge(options.report);
   writeFileSync(options.json, JSON.stringify(all, null, 1));
-  writeFileSync(join(root, 'docs/benchmarks.md'), pageOf(all));
+  const part = { file: 'docs/benchmarks.md', marker: 'overview', print: () => overviewOf(all) };
+  const page = join(root, part.file);
+  writeFileSync(page, replaced(readFileSync(page, 'utf8'), part));
+  // The README repeats some of the figures.
+  printDocuments(false);
   writeFileSync(join(root, 'docs/pictures/benchmarks.svg'), pictureOf(all));
   process.stdout.write('docs/benchmarks.md and docs/pictures/benchmarks.svg are new.\n');
 }

@@ -15,7 +15,7 @@ import { entryTypeNumbers, entryTypeOf } from '../protocol/peer-codec.ts';
  *     u32 size of its data
  *   the data of all entries, one behind the other
  *
- * docs/wire-protocol.md describes the data: "Commands in the log".
+ * docs/wire-protocol.md describes the data: "Commands".
  */
 const format = 1n;
 const headBytes = 24;

@@ -89,8 +89,8 @@ export interface ServerSettings {
    */
   readonly maxWrongPasswords?: number;
   /**
-   * Serve other machines without TLS: everybody who reaches the port may do everything.
-   * For a network that only trusted machines reach. Without it, a server without a certificate listens only on addresses of its own machine.
+   * Serve dqlite's protocol to other machines without TLS: whoever reaches the port may do everything.
+   * For a network that only trusted machines reach. Without it, a server without a certificate listens only on addresses of its own machine. Over HTTP, other machines still get only metrics and health.
    * Default: `false`
    */
   readonly insecure?: boolean;

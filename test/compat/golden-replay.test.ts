@@ -77,8 +77,8 @@ t.test(
   },
 );
 
-t.test('docs/compatibility.md has all intended differences', (t) => {
-  const file = join(import.meta.dirname, '../../docs/compatibility.md');
+t.test('test/compat/README.md has all intended differences', (t) => {
+  const file = join(import.meta.dirname, 'README.md');
   const begin = '<!-- intended differences -->\n\n';
   const end = '\n\n<!-- end of intended differences -->';
   const table = differencesTable(({ file, case: name, connection }) => {

@@ -2,7 +2,7 @@ import type { Comparison } from './replay.ts';
 
 /**
  * A recorded answer of a C server to which dqlited gives another answer on purpose. The replay tests accept these
- * differences and no others. docs/compatibility.md lists them.
+ * differences and no others. test/compat/README.md lists them.
  */
 export interface IntendedDifference {
   /** The name of the recording. */
@@ -19,7 +19,7 @@ export interface IntendedDifference {
   readonly why: keyof typeof reasons;
 }
 
-/** The reasons for differences. Each is the title of one table in docs/compatibility.md. */
+/** The reasons for differences. Each is the title of one table in test/compat/README.md. */
 const reasons = {
   cleanFailure:
     'If a query fails while it runs, the client gets the code and the text of the error, without bytes of earlier rows.',
@@ -300,7 +300,7 @@ export function intended(file: string, comparison: Comparison): IntendedDifferen
   );
 }
 
-/** The tables of docs/compatibility.md. `recorded` returns the recorded answer for a row. */
+/** The tables of test/compat/README.md. `recorded` returns the recorded answer for a row. */
 export function differencesTable(recorded: (row: IntendedDifference) => string): string {
   const used = Object.entries(reasons).filter(([why]) =>
     intendedDifferences.some((row) => row.why === why),

@@ -23,8 +23,8 @@ t.test('the source still holds the text that each planted bug replaces', (t) => 
   t.end();
 });
 
-t.test('docs/simulation.md has a row for every planted bug', (t) => {
-  const page = readFileSync(join(import.meta.dirname, '../../docs/simulation.md'), 'utf8');
+t.test('test/sim/README.md has a row for every planted bug', (t) => {
+  const page = readFileSync(join(import.meta.dirname, 'README.md'), 'utf8');
   for (const [name, { why }] of Object.entries(plantedBugs)) {
     const row = page.split('\n').find((line) => line.startsWith(`| ${name} |`));
     t.ok(row?.includes(`| ${why} |`), name);

@@ -21,7 +21,7 @@ import {
   second,
 } from './damage.ts';
 
-/** The rows of the damage table in docs/storage-format.md. */
+/** The rows of the damage table in test/storage/README.md. */
 export const rows: readonly Row[] = [
   { damage: 'none', make: async () => {}, outcome: { loaded: all } },
   {

@@ -9,7 +9,7 @@ export const directory = '/data';
 export const segmentBytes = 256 * 1024;
 
 /**
- * Makes the data directory for the damage table in docs/storage-format.md: closed segments with the entries 1-16 and 17-32,
+ * Makes the data directory for the damage table in test/storage/README.md: closed segments with the entries 1-16 and 17-32,
  * an open segment with 33-42, and snapshots at 16 and 32.
  */
 export async function makeDirectory(trailingEntries = 64): Promise<MemoryDisk> {

@@ -41,9 +41,9 @@ for (const { damage, make, outcome } of rows) {
   });
 }
 
-t.test('the table in docs/storage-format.md has exactly these rows', async (t) => {
-  const page = join(import.meta.dirname, '..', '..', 'docs', 'storage-format.md');
-  const [, table = ''] = (await readFile(page, 'utf8')).split('### Damage and outcome');
+t.test('the table in test/storage/README.md has exactly these rows', async (t) => {
+  const page = join(import.meta.dirname, 'README.md');
+  const [, table = ''] = (await readFile(page, 'utf8')).split('# Damage and outcome');
   const documented = [...table.matchAll(/^\| ([^|]+) \| ([^|]+) \|/gm)].slice(1);
   const expected = rows.map(({ damage }) => damage);
   t.same(

@@ -9,7 +9,7 @@ import { Alarm, deadlineOf, errorOfSignal, type Limit, timeoutError } from './de
 import { ClientError } from './errors.ts';
 import { connectionError, type Dial, openSocket, type Receive } from './socket.ts';
 
-/** The first word that a client sends: version 1 of the protocol (docs/wire-protocol.md, "Handshake"). */
+/** The first word that a client sends: version 1 of the protocol (docs/wire-protocol.md, "Connections"). */
 export const handshakeWord: Buffer = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);
 
 /** The longest answer that a client accepts. It has room for SQLite's longest value, which is 1 000 000 000 bytes. */

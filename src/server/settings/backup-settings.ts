@@ -1,4 +1,4 @@
-import { archivePlace, duration, path } from './setting-kinds.ts';
+import { anyText, archivePlace, duration, path } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
 const second = 1000;
@@ -37,13 +37,13 @@ export const backupSettings = {
     note: '`openssl rand -hex 32` makes one. Without this file nobody can restore anything: keep a copy in another place.',
   }),
   backupEndpoint: optional({
-    kind: path('URL'),
+    kind: anyText('URL', 'a URL like https://s3.example.org'),
     unset: 'that of Amazon',
     group: 'backup',
     doc: 'URL of the S3 server, if it is not that of Amazon',
   }),
   backupRegion: optional({
-    kind: path('REGION'),
+    kind: anyText('REGION', 'a name like eu-central-1'),
     unset: 'the region in the configuration of AWS',
     group: 'backup',
     doc: 'Region of the bucket',

@@ -54,7 +54,7 @@ export const securitySettings = {
     kind: flag,
     fallback: false,
     group: 'security',
-    doc: 'Serve other machines without TLS: everybody who reaches the port may do everything',
-    note: 'For a network that only trusted machines reach. Without it, a server without a certificate listens only on addresses of its own machine.',
+    doc: "Serve dqlite's protocol to other machines without TLS: whoever reaches the port may do everything",
+    note: 'For a network that only trusted machines reach. Without it, a server without a certificate listens only on addresses of its own machine. Over HTTP, other machines still get only metrics and health.',
   }),
 } as const;

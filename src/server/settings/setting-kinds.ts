@@ -129,15 +129,20 @@ export const joinTarget: SettingKind<readonly string[]> = {
   read: (text) => (isToken(text) ? { value: [text] } : addresses.read(text)),
 };
 
-/** A path, relative to the working directory. */
-export function path(placeholder: string): SettingKind<string> {
+/** Any text that is not empty. `allowed` says what it stands for. */
+export function anyText(placeholder: string, allowed: string): SettingKind<string> {
   return {
     placeholder,
-    allowed: 'a path',
+    allowed,
     type: 'string',
-    read: (text) => (text === '' || text.includes('\0') ? { expected: 'a path' } : { value: text }),
+    read: (text) => (text === '' || text.includes('\0') ? { expected: allowed } : { value: text }),
     print: String,
   };
+}
+
+/** A path, relative to the working directory. */
+export function path(placeholder: string): SettingKind<string> {
+  return anyText(placeholder, 'a path');
 }
 
 const unitsMs = { ms: 1, s: 1000, min: 60_000, h: 3_600_000, day: 86_400_000 } as const;
