@@ -1,4 +1,5 @@
 import { Command } from 'commander';
+import { withoutSecrets } from '../base/secrets.ts';
 import type { Terminal } from './terminal.ts';
 
 /** A command line without commands. Commander's errors are thrown, its texts go to the terminal. */
@@ -11,7 +12,7 @@ export function emptyProgram(terminal: Terminal, version: string): Command {
     .configureOutput({
       writeOut: (text) => terminal.out.write(text),
       writeErr: (text) => terminal.err.write(text),
-      outputError: (text, write) => write(text.replace(/^error: /, 'dqlited: ')),
+      outputError: (text, write) => write(withoutSecrets(text).replace(/^error: /, 'dqlited: ')),
     })
     .showHelpAfterError('(--help shows what is possible)')
     .exitOverride()

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { withoutSecrets } from '../base/secrets.ts';
 import { packageVersion } from '../server/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
 import { processTerminal, say, type Terminal } from './terminal.ts';
@@ -45,6 +46,6 @@ async function programFor([name]: readonly string[], terminal: Terminal): Promis
 /** Prints why a command has failed. Returns its exit code. */
 function tell(error: unknown, terminal: Terminal): number {
   const { line, code } = explain(error, terminal.environment);
-  if (line !== undefined) say(terminal, `dqlited: ${line}`);
+  if (line !== undefined) say(terminal, `dqlited: ${withoutSecrets(line)}`);
   return code;
 }

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { outside } from './outside.ts';
+import { refuseSecrets } from './secrets.ts';
 
 // Most tests need both a port and a server.
 export { freePort, lastingPort } from './ports.ts';
@@ -98,8 +99,12 @@ class Child implements ServerProcess {
         resolve(null);
       });
     });
+    let lastText = '';
     child.stderr?.on('data', (bytes: Buffer) => {
       if (this.#log.length < MAXIMUM_LOG_BYTES) this.#log += bytes.toString();
+      // A secret may be divided between two pieces.
+      lastText = lastText.slice(-100) + bytes.toString();
+      refuseSecrets(lastText);
     });
   }
 

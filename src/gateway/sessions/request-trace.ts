@@ -158,7 +158,7 @@ export class RequestTrace implements WaitTrace {
   }
 }
 
-/** Fields that are left out: they say nothing (the id of a database is always 0), or are shown in another way. */
+/** Fields that are left out: they say nothing (the id of a database is always 0), are shown in another way, or may be secret. */
 const hiddenFields = [
   'kind',
   'schema',
@@ -167,6 +167,7 @@ const hiddenFields = [
   'vfs',
   'database',
   'parameters',
+  'user',
   'password',
 ];
 

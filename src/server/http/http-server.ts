@@ -117,7 +117,9 @@ export class HttpServer {
 
   #fail(request: IncomingMessage, response: ServerResponse, error: unknown): void {
     if (!(error instanceof HttpError)) {
-      this.#parts.logger.error({ err: error, url: request.url }, 'an HTTP request failed');
+      // The rest of the URL may have values of parameters.
+      const url = request.url?.split('?', 1)[0];
+      this.#parts.logger.error({ err: error, url }, 'an HTTP request failed');
     }
     if (response.headersSent) {
       // The client must not take a part of the answer for the whole.

@@ -1,4 +1,6 @@
 import type { Logger } from '../../base/logger.ts';
+import { withoutSecrets } from '../../base/secrets.ts';
+import { loggable } from './log-fields.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -20,7 +22,7 @@ export type LogEntry = {
 /** How many lines are kept. */
 const KEPT = 200;
 
-/** The log of a server. It keeps the last lines, which the console shows, and its level can change. */
+/** The log of a server. It keeps secrets out, keeps the last lines, which the console shows, and its level can change. */
 export class ServerLog implements Logger {
   readonly #target: LogTarget;
   readonly #fields: Fields;
@@ -42,7 +44,9 @@ export class ServerLog implements Logger {
   }
 
   debug(fields: Fields, message: string): void {
-    this.#target.debug({ ...this.#fields, ...fields }, message);
+    const { level } = this.#target;
+    if (level !== 'debug' && level !== 'trace') return;
+    this.#target.debug(loggable({ ...this.#fields, ...fields }), withoutSecrets(message));
   }
 
   info(fields: Fields, message: string): void {
@@ -61,8 +65,9 @@ export class ServerLog implements Logger {
     return new ServerLog(this.#target, { ...this.#fields, ...fields }, this.#entries);
   }
 
-  #write(level: LogEntry['level'], given: Fields, message: string): void {
-    const fields = { ...this.#fields, ...given };
+  #write(level: LogEntry['level'], given: Fields, text: string): void {
+    const fields = loggable({ ...this.#fields, ...given });
+    const message = withoutSecrets(text);
     this.#target[level](fields, message);
     this.#entries.push({ at: Date.now(), level, message, fields: textOf(fields) });
     if (this.#entries.length > KEPT) this.#entries.shift();
