@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { Failure, UsageError } from '../base/errors.ts';
+import { textOfFile } from '../base/text-file.ts';
 
 /** Variables of the process. */
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -104,7 +105,9 @@ async function profileIn(
   file: string,
   { AWS_PROFILE }: Environment,
 ): Promise<Record<string, string> | undefined> {
-  const text = await readFile(file, 'utf8').catch(() => undefined);
+  const text = await readFile(file)
+    .then(textOfFile)
+    .catch(() => undefined);
   if (text === undefined) return undefined;
   const wanted = AWS_PROFILE || 'default';
   const found: Record<string, string> = {};

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { UsageError } from '../base/errors.ts';
+import { textOfFile } from '../base/text-file.ts';
 import { type Environment, findCredentials, findRegion } from './aws-credentials.ts';
 import { DirectoryStore } from './directory-store.ts';
 import type { ObjectStore } from './object-store.ts';
@@ -41,7 +42,7 @@ export function readKey(file: string | undefined): ArchiveKey {
   if (file === undefined) return undefined;
   let text: string;
   try {
-    text = readFileSync(file, 'utf8').trim();
+    text = textOfFile(readFileSync(file)).trim();
   } catch (error) {
     throw new UsageError(`the key of the archive cannot be read: ${(error as Error).message}`);
   }

@@ -2,6 +2,7 @@ import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { UsageError } from '../base/errors.ts';
+import { textOfFile } from '../base/text-file.ts';
 import { print, type Terminal } from './terminal.ts';
 
 /** Adds `dqlited access password`. */
@@ -29,8 +30,13 @@ Example of a line in the access file:
 }
 
 async function firstLine({ in: input }: Terminal): Promise<string> {
-  for await (const line of createInterface({ input })) return line;
-  return '';
+  const pieces: Buffer[] = [];
+  for await (const piece of input) {
+    pieces.push(Buffer.from(piece));
+    if (piece.includes('\n')) break;
+  }
+  // A byte order mark or UTF-16 would give the hash of a password that nobody can type.
+  return textOfFile(Buffer.concat(pieces)).split('\n', 1)[0] ?? '';
 }
 
 async function askTwice(terminal: Terminal): Promise<string> {

@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import type { ArchivePlace } from '../archive/place.ts';
 import { backupSettings } from '../server/settings/backup-settings.ts';
 import { type SettingName, variableOf } from '../server/settings/options.ts';
-import { parserOf } from './shared-options.ts';
+import { parsePath, parserOf } from './shared-options.ts';
 import type { Terminal } from './terminal.ts';
 
 /** The options of commands that read an archive. */
@@ -26,7 +26,9 @@ export function withArchive(command: Command): Command {
         .makeOptionMandatory(),
     )
     .option('--cluster <NAME>', 'the cluster, if the archive has several')
-    .addOption(option('--backup-key-file <FILE>', backupKeyFile.doc, 'backupKeyFile'))
+    .addOption(
+      option('--backup-key-file <FILE>', backupKeyFile.doc, 'backupKeyFile').argParser(parsePath),
+    )
     .addOption(option('--backup-endpoint <URL>', backupEndpoint.doc, 'backupEndpoint'))
     .addOption(option('--backup-region <REGION>', backupRegion.doc, 'backupRegion'));
 }

@@ -9,7 +9,7 @@ import type { CertificateDescription } from '../certificates/description.ts';
 import { clientNamed, isHostName, SERVER_NAME, serverOn } from '../certificates/holder.ts';
 import type { RotationStep } from '../certificates/rotation.ts';
 import { wildcardHosts } from '../server/settings/setting-kinds.ts';
-import { withJson } from './shared-options.ts';
+import { parsePath, withJson } from './shared-options.ts';
 import { fieldList } from './table.ts';
 import { print, say, type Terminal } from './terminal.ts';
 
@@ -46,6 +46,7 @@ function withFolder(command: Command): Command {
   return command.option(
     '--dir <DIR>',
     'the folder with the CA and its certificates',
+    parsePath,
     defaultFolder,
   );
 }

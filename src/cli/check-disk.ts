@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { toJson } from '../base/json.ts';
 import type { AppendTimes, DiskReport } from '../server/offline/disk-check.ts';
-import { integer } from '../server/settings/setting-kinds.ts';
+import { time } from '../server/settings/setting-kinds.ts';
 import { parserOf, withJson } from './shared-options.ts';
 import { fieldList, textTable } from './table.ts';
 import { print, type Terminal } from './terminal.ts';
@@ -28,7 +28,7 @@ export function addCheckCommands(program: Command, terminal: Terminal): void {
     .option(
       '--seconds <N>',
       'how long the whole measurement takes',
-      parserOf(integer('N', 1, MAX_SECONDS)),
+      parserOf(time('SECONDS', 1, MAX_SECONDS)),
       SECONDS,
     )
     .addHelpText(

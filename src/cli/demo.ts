@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { Failure } from '../base/errors.ts';
-import { integer } from '../server/settings/setting-kinds.ts';
+import { time } from '../server/settings/setting-kinds.ts';
 import { DemoCluster } from './demo/cluster.ts';
 import { Display } from './demo/display.ts';
 import { DATABASE, DemoLoad, type Outcome } from './demo/load.ts';
@@ -22,7 +22,7 @@ export function addDemoCommand(program: Command, terminal: Terminal): void {
     .description('show three servers at work: kill the leader, and the writes go on')
     .addOption(
       new Option('--seconds <N>', 'end after this many seconds, and not at Ctrl-C').argParser(
-        parserOf(integer('N', 1, 86_400)),
+        parserOf(time('SECONDS', 1, 86_400)),
       ),
     )
     .addHelpText(

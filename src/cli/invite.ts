@@ -11,6 +11,7 @@ import {
   serviceConfig,
   withLocalServer,
 } from './local-server.ts';
+import { parsePath } from './shared-options.ts';
 import { print, say, type Terminal } from './terminal.ts';
 
 interface InviteOptions extends LocalServerOptions {
@@ -28,7 +29,7 @@ export function addInviteCommand(cluster: Command, terminal: Terminal): void {
       `a token for each of these servers, which is good for no other; each is ${hostForm}`,
       addServer,
     )
-    .option('--dir <DIR>', `the folder with the CA (default: "${defaultFolder}")`)
+    .option('--dir <DIR>', `the folder with the CA (default: "${defaultFolder}")`, parsePath)
     .addHelpText(
       'after',
       `

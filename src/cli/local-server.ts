@@ -12,7 +12,7 @@ import type { Operations } from '../server/observe/operations.ts';
 import type { Status } from '../server/observe/status.ts';
 import { type Config, loadConfig } from '../server/settings/config.ts';
 import { settings, variableOf } from '../server/settings/options.ts';
-import { withTimeout } from './shared-options.ts';
+import { parsePath, withTimeout } from './shared-options.ts';
 import type { Terminal } from './terminal.ts';
 
 type Environment = Terminal['environment'];
@@ -42,6 +42,7 @@ export function withLocalServer(command: Command, timeoutMs: number): Command {
     command.option(
       '--data-dir <DIR>',
       `its data directory (default: ${settings.dataDir.fallback}, then that of the packaged service) [${variableOf('dataDir')}]`,
+      parsePath,
     ),
     timeoutMs,
   );
@@ -79,7 +80,8 @@ export async function findLocalServer(
   environment: Environment,
 ): Promise<Status | undefined> {
   if (command.getOptionValueSource('servers') !== 'default') return undefined;
-  const address = environment[variableOf('address')] || (await usualAddress(environment));
+  const named = settings.address.kind.read(environment[variableOf('address')] ?? '');
+  const address = 'value' in named ? named.value : await usualAddress(environment);
   const found = await askLocalServer(look, environment, 'status').catch(ignoreFailure);
   // In this folder another server may run than the one at that address.
   const status = address === undefined || found?.address === address ? found : undefined;
@@ -119,7 +121,7 @@ async function accepts(address: string): Promise<boolean> {
 
 function dataDirectories(environment: Environment): string[] {
   const named = environment[variableOf('dataDir')];
-  if (named) return [named];
+  if (named) return [parsePath(named)];
   const configured = serviceConfig(environment)?.dataDir ?? packagedService.dataDir;
   if (environment[variableOf('config')]) return [configured];
   return [...new Set([settings.dataDir.fallback, configured, packagedService.dataDir])];

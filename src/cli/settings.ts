@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { UsageError } from '../base/errors.ts';
 import { toJson } from '../base/json.ts';
 import type { SettingStatus } from '../server/observe/live-settings.ts';
-import { fileKeyOf } from '../server/settings/options.ts';
+import { fileKeyOf, settingNamed } from '../server/settings/options.ts';
 import { askLocalServer, type LocalServerOptions, withLocalServer } from './local-server.ts';
 import { withJson } from './shared-options.ts';
 import { textTable } from './table.ts';
@@ -34,7 +34,7 @@ Examples:
   withJson(withLocalServer(command, TIMEOUT_MS)).action(
     async (key: string | undefined, value: string | undefined, options: SettingsOptions) => {
       const settings = await askLocalServer(options, terminal.environment, 'settings');
-      const named = settings.filter(({ name }) => key === undefined || fileKeyOf(name) === key);
+      const named = settings.filter(({ name }) => key === undefined || name === settingNamed(key));
       if (named.length === 0) {
         throw new UsageError(`there is no setting "${key}": \`dqlited settings\` lists them`);
       }

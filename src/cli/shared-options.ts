@@ -3,10 +3,11 @@ import type { Dial } from '../../packages/client/src/socket.ts';
 import { settings, variableOf } from '../server/settings/options.ts';
 import {
   addresses,
-  integer,
+  choice,
   path,
   paths,
   type SettingKind,
+  time,
 } from '../server/settings/setting-kinds.ts';
 import type { TlsSettings } from '../server/settings/tls-files.ts';
 
@@ -17,6 +18,9 @@ export interface ServersOptions extends TlsSettings {
   readonly dial: Dial;
   readonly timeout: number;
 }
+
+/** A parser for Commander that reads a path as the settings do. */
+export const parsePath: (text: string) => string = parserOf(path('PATH'));
 
 const defaultServers = [settings.address.fallback];
 
@@ -36,12 +40,16 @@ export function withServers(command: Command, timeoutMs: number): Command {
 /** Adds the options for TLS. They are those of `dqlited start`. */
 function withTls(command: Command): Command {
   const options = [
-    new Option('--tls-dir <DIR>', 'your tls.crt, tls.key and ca.crt, in place of three options'),
-    new Option('--tls-cert <FILE>', 'your certificate').argParser(parserOf(path('FILE'))),
-    new Option('--tls-key <FILE>', 'its private key').argParser(parserOf(path('FILE'))),
+    new Option(
+      '--tls-dir <DIR>',
+      'your tls.crt, tls.key and ca.crt, in place of three options',
+    ).argParser(parsePath),
+    new Option('--tls-cert <FILE>', 'your certificate').argParser(parsePath),
+    new Option('--tls-key <FILE>', 'its private key').argParser(parsePath),
     new Option('--tls-ca <FILE[,FILE…]>', 'the CAs of the servers').argParser(parserOf(paths)),
     new Option('--tls <required|optional>', 'optional: also connect to servers without TLS')
       .choices(['required', 'optional'])
+      .argParser(parserOf(choice(['required', 'optional'])))
       .default('required'),
   ];
   const names = ['tlsDir', 'tlsCert', 'tlsKey', 'tlsCa', 'tls'] as const;
@@ -54,9 +62,9 @@ function withTls(command: Command): Command {
 /** Adds `--timeout`. */
 export function withTimeout(command: Command, timeoutMs: number): Command {
   return command.addOption(
-    new Option('--timeout <MS>', 'give up after this many milliseconds')
+    new Option('--timeout <MS>', 'give up after this many milliseconds, or a time like 5s')
       .default(timeoutMs)
-      .argParser(parserOf(integer('MS', 1, 24 * 3_600_000))),
+      .argParser(parserOf(time('MS', 1, 24 * 3_600_000))),
   );
 }
 

@@ -123,13 +123,13 @@ export interface ServerSettings {
    * The election timeout is 15 times as long, the pause between heartbeats 1.5 times: 3000 and 300 ms by default. After the death of a leader the next one is elected within about 5 times the latency. Give all servers the same value.
    * Default: `200`
    */
-  readonly networkLatency?: number;
+  readonly networkLatency?: number | string;
   /**
    * How often the servers compare their databases, in milliseconds; 0: never.
    * A server whose databases differ from those of most others gets them again. Give all servers the same value.
    * Default: `3600000`
    */
-  readonly fingerprintInterval?: number;
+  readonly fingerprintInterval?: number | string;
   /**
    * Wanted number of voters; must be odd.
    * Of n voters (n-1)/2 may fail. Servers that are neither voters nor standbys are spares.
@@ -152,25 +152,25 @@ export interface ServerSettings {
    * A member that fails three checks in a row, and acknowledges no entries of the log, is replaced.
    * Default: `1000`
    */
-  readonly roleInterval?: number;
+  readonly roleInterval?: number | string;
   /**
    * The leader removes a member that has not answered for this time, in milliseconds; 0: never.
    * A voter is replaced first, and is not removed as long as nothing can replace it. So the cluster never loses its majority by this. A removed server comes back with an empty data directory. The time begins again when another server leads.
    * Default: `0`
    */
-  readonly forgetAfter?: number;
+  readonly forgetAfter?: number | string;
   /**
    * Followers that a commit does not need get new entries this often, in milliseconds; 0: at once.
    * A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to a fifth of this time longer.
    * Default: `50`
    */
-  readonly followerBatchInterval?: number;
+  readonly followerBatchInterval?: number | string;
   /**
    * A leader hands over leadership when its disk is slow for this time, in milliseconds; 0: never.
    * A disk is slow when an append to the log takes at least 5 ms, and at least four times as long as the quickest voter takes to answer. A server does this at most once a minute.
    * Default: `5000`
    */
-  readonly slowDiskHandover?: number;
+  readonly slowDiskHandover?: number | string;
   /**
    * Number of log entries after which the server writes a snapshot.
    * With a smaller number restarts are faster, and more is written to the disk.
@@ -238,19 +238,19 @@ export interface ServerSettings {
    * How long a write waits for other writers before "database is locked", in milliseconds.
    * Default: `5000`
    */
-  readonly busyTimeout?: number;
+  readonly busyTimeout?: number | string;
   /**
    * An open transaction without requests is rolled back after this time, in ms; 0: never.
    * Other writers of the database wait for an open write transaction. A transaction that only reads keeps old versions of pages in memory.
    * Default: `30000`
    */
-  readonly idleTransactionTimeout?: number;
+  readonly idleTransactionTimeout?: number | string;
   /**
    * A statement is interrupted after this time, in milliseconds; 0: never.
    * Raise the limit before you build an index over a large table.
    * Default: `60000`
    */
-  readonly statementTimeout?: number;
+  readonly statementTimeout?: number | string;
   /**
    * Largest number of clients that have a database open at the same time.
    * The server accepts 64 connections more, for other servers and for operators. When there are too many, it closes connections on which no request has arrived. Each connection needs a file descriptor: see LimitNOFILE.
@@ -341,7 +341,7 @@ export interface ServerSettings {
    * An open query keeps old versions of pages in memory.
    * Default: `60000`
    */
-  readonly queryStallTimeout?: number;
+  readonly queryStallTimeout?: number | string;
   /**
    * Build of SQLite that runs the statements.
    * With wa-sqlite clients do not get the types of date and boolean columns.
@@ -358,7 +358,7 @@ export interface ServerSettings {
    * A stopping server first hands over leadership, then finishes the requests, then closes the connections.
    * Default: `10000`
    */
-  readonly stopTimeout?: number;
+  readonly stopTimeout?: number | string;
   /**
    * Threads for long SQL statements, started when they are needed; 0: all run on the main thread.
    * A statement that takes more than some milliseconds moves to such a thread, so that other requests do not wait for it. When all threads are busy, the next long statement waits. The last quarter of the threads is for clients that have none; all connections of one user, or from one host, count as one client.
@@ -370,13 +370,13 @@ export interface ServerSettings {
    * A commit waits only while at least four other sessions wait for the write lock of its database. Their transactions then share one write to the disks, and the queue moves faster.
    * Default: `5`
    */
-  readonly commitDelay?: number;
+  readonly commitDelay?: number | string;
   /**
    * How long the server stays awake for the next request after an answer, in microseconds; 0: never.
    * The server stays awake only while requests arrive that quickly. This makes clients faster that wait for each answer before the next request. It takes processor time that would be idle, which costs money on some hosts.
    * Default: 100, or 0 with only one processor
    */
-  readonly busyPoll?: number;
+  readonly busyPoll?: number | string;
   /**
    * Lowest level of the log on stderr; a terminal gets readable text, others get JSON lines.
    * trace means debug together with --trace 1.
@@ -394,7 +394,7 @@ export interface ServerSettings {
    * The time includes waiting, and ends when the answer is complete. The log gets the beginning of the SQL text, with the values in it, but no parameters.
    * Default: `1000`
    */
-  readonly slowStatement?: number;
+  readonly slowStatement?: number | string;
   /**
    * YAML file with lines "name: value"; the names are those of the flags, without --.
    * Default: no file

@@ -39,6 +39,7 @@ async function run(port: MessagePort, { settings, test }: ServerThreadData): Pro
   if (test !== undefined) await foundTestCluster(config);
   const logger = new ServerLog(new LogToApplication(config.logLevel, post));
   logNodeWarnings(logger);
+  for (const warning of config.warnings) logger.warn({}, warning);
   const daemon = await Daemon.start({
     config,
     logger,

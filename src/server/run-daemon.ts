@@ -58,6 +58,7 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   });
   const { version } = options;
   logger.info({ version, processId: process.pid, dataDir: config.dataDir }, 'starting');
+  for (const warning of config.warnings) logger.warn({}, warning);
   let isAlive = (): boolean => true;
   const manager = serviceManager(options.environment, () => isAlive(), logger);
   // The other servers of a new cluster may be started much later. Who starts the service must not wait for them.

@@ -69,7 +69,7 @@ t.test('a flag wins over a variable, a variable over the file, the file over the
 t.test('a size may have a unit', (t) => {
   const read = (memory: string): number | undefined => loadConfig({ memory }, {}).memory;
   t.same(['1GiB', '1073741824', '1536KiB'].map(read), [2 ** 30, 2 ** 30, 1_572_864]);
-  for (const wrong of ['1GB', '1.5GiB', '-1', 'GiB', '1KiB', '']) {
+  for (const wrong of ['1,5GB', '1 gigs', '-1', 'GiB', '1KiB', '']) {
     t.match(problems({ memory: wrong })[0], /--memory must be a size from 1MiB to 16TiB/, wrong);
   }
   t.end();
@@ -84,7 +84,7 @@ t.test('one error lists all mistakes, each with the place where it was written',
   t.match(lines.join('\n'), /--id must be an integer from 1 to 18446744073709551615.*not "0"/);
   t.match(lines.join('\n'), /DQLITED_LOG_LEVEL must be one of error, warn, info.*not "loud"/);
   t.match(lines.join('\n'), /listen in .*dqlited\.yaml must be HOST:PORT/);
-  t.match(lines.join('\n'), /holds "unknown-key", which is no setting/);
+  t.match(lines.join('\n'), /line 2, holds "unknown-key", which is no setting/);
   t.match(lines.join('\n'), /snapshot-trailing in .* must be an integer from 4/);
   t.end();
 });

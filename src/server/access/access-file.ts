@@ -1,5 +1,6 @@
-import { isMap, isScalar, LineCounter, type Node, parseDocument } from 'yaml';
+import { isMap, type Node } from 'yaml';
 import { UsageError } from '../../base/errors.ts';
+import { parseYaml, scalarText } from '../../base/yaml-file.ts';
 import { type DatabaseRight, noRights, type Rights } from '../../gateway/ports/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { type PasswordHash, parsePasswordHash } from './password-hash.ts';
@@ -30,27 +31,22 @@ const entryForm = 'server, admin, or rights to databases like { shop: write }';
  * @throws UsageError that says where the mistake is, and what should be there
  */
 export function parseAccessFile(text: string, path: string): AccessEntries {
-  const lines = new LineCounter();
-  const document = parseDocument(text, { prettyErrors: false, lineCounter: lines });
-  const mistake = (offset: number | undefined, what: string): UsageError => {
-    const line = offset === undefined ? 1 : lines.linePos(offset).line;
-    return new UsageError(`${path}, line ${line}: ${what}`);
-  };
-  const [error] = document.errors;
-  if (error !== undefined) {
-    const star = /(?<=^|[{,\s])\*/m.exec(text);
-    if (star !== null) throw mistake(star.index, 'write "*" in quotes');
-    throw mistake(error.pos[0], `this is not YAML: ${error.message}`);
+  const { contents, lineOf, mistake: found } = parseYaml(text);
+  const mistake = (line: number, what: string): UsageError =>
+    new UsageError(`${path}, line ${line}: ${what}`);
+  if (found !== undefined) {
+    const star = text.split('\n').findIndex((line) => /^(?:[^#]*[{,\s])?\*/.test(line));
+    throw star < 0 ? mistake(found.line, found.what) : mistake(star + 1, 'write "*" in quotes');
   }
-  if (!isMap(document.contents) || document.contents.items.length === 0) {
+  if (!isMap(contents) || contents.items.length === 0) {
     const next = 'add lines like "ops: admin"';
-    throw mistake(document.contents?.range?.[0], `nobody could connect with this file: ${next}`);
+    throw mistake(lineOf(contents), `nobody could connect with this file: ${next}`);
   }
   const entries = new Map<string, AccessEntry>();
-  for (const { key, value } of document.contents.items) {
-    const name = textOf(key);
+  for (const { key, value } of contents.items) {
+    const name = scalarText(key);
     const node = value as Node | null;
-    const at = node?.range?.[0] ?? (key as Node | null)?.range?.[0];
+    const at = lineOf(node ?? key);
     const fail = (what: string): never => {
       throw mistake(at, what);
     };
@@ -65,7 +61,7 @@ type Fail = (what: string) => never;
 
 function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEntry, 'text'> {
   if (!isMap(node)) {
-    const rights = roleNamed(textOf(node));
+    const rights = roleNamed(scalarText(node));
     if (rights !== undefined) return { rights, password: undefined };
     return fail(`"${name}" must be ${entryForm}`);
   }
@@ -73,11 +69,15 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
   let role: Rights | undefined;
   let password: PasswordHash | undefined;
   for (const { key, value } of node.items) {
-    const [what, text] = [textOf(key) ?? '', textOf(value) ?? ''];
+    const [what, text] = [scalarText(key) ?? '', scalarText(value) ?? ''];
+    // Without the blank, the value is a part of the name, and may be a password.
+    if (text === '')
+      return fail(`"${name}" has a name without a value: a blank must follow each colon`);
+    const right = text.toLowerCase();
     // A database may have one of the names `role` and `password`.
-    if (text === 'read' || text === 'write') databases.set(nameOfText(what), text);
-    else if (what === 'role' && roleNamed(text) !== undefined) role = roleNamed(text);
-    else if (what === 'password') {
+    if (right === 'read' || right === 'write') databases.set(nameOfText(what), right);
+    else if (what.toLowerCase() === 'role' && roleNamed(text) !== undefined) role = roleNamed(text);
+    else if (what.toLowerCase() === 'password') {
       password = parsePasswordHash(text);
       const next = '`dqlited access password` prints the text for a password';
       if (password === undefined) return fail(`the password of "${name}" is no hash: ${next}`);
@@ -90,15 +90,11 @@ function parseEntry(name: string, node: Node | null, fail: Fail): Omit<AccessEnt
 }
 
 function roleNamed(text: string | undefined): Rights | undefined {
-  return text !== undefined && Object.hasOwn(roles, text) ? roles[text] : undefined;
+  const name = text?.toLowerCase() ?? '';
+  return Object.hasOwn(roles, name) ? roles[name] : undefined;
 }
 
 function rightsTo(databases: ReadonlyMap<string, DatabaseRight>): Rights {
   const others = databases.get(allDatabases);
   return { ...noRights, known: true, rightTo: (name) => databases.get(name) ?? others };
-}
-
-function textOf(node: unknown): string | undefined {
-  if (!isScalar(node) || node.value === null) return undefined;
-  return typeof node.value === 'string' ? node.value : (node.source ?? String(node.value));
 }

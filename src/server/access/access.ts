@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { networkOf } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
+import { textOfFile } from '../../base/text-file.ts';
 import { type Identity, noRights, type Rights } from '../../gateway/ports/access.ts';
 import type { Audit } from '../observe/audit.ts';
 import { FileWatch } from '../process/file-watch.ts';
@@ -93,7 +94,9 @@ export class Access {
     const known = { ...attempt, client: networkOf(client), user: stored === undefined ? '' : user };
     const { isNew, verdict } = await this.#passwords.check(known, compared);
     const isUser = verdict === 'right' && stored !== undefined;
-    const who = { name: user, proof: 'password', client };
+    // An unknown name may be a password or a token in the wrong place.
+    const name = this.#entries.has(user) ? user : '(unknown)';
+    const who = { name, proof: 'password', client };
     if (!isUser) this.#audit.record('refused', { ...who, reason: reasons[verdict] });
     else if (isNew) this.#audit.connected(who);
     if (isUser) {
@@ -149,9 +152,11 @@ class NamedIdentity implements Identity {
 }
 
 async function readEntries(path: string): Promise<AccessEntries> {
-  const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    throw new UsageError(`cannot read the access file: ${error.message}: see --access`);
-  });
+  const text = await readFile(path)
+    .then(textOfFile)
+    .catch((error: NodeJS.ErrnoException) => {
+      throw new UsageError(`cannot read the access file: ${error.message}: see --access`);
+    });
   return parseAccessFile(text, path);
 }
 

@@ -1,6 +1,6 @@
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { Config } from '../settings/config.ts';
-import { type SettingName, settingNames, settingOf } from '../settings/options.ts';
+import { type SettingName, settingNamed, settingNames, settingOf } from '../settings/options.ts';
 
 /** A setting as a running server has it. */
 export type SettingStatus = {
@@ -60,7 +60,7 @@ export class LiveSettings {
 
   /** Changes a setting. Returns why that is not possible, or undefined. */
   change(name: string, text: string): string | undefined {
-    const known = settingNames.find((one) => one === name);
+    const known = settingNamed(name);
     if (known === undefined) return `there is no setting "${name}"`;
     const { kind, live } = settingOf(known);
     if (live !== true) return `a change of "${name}" needs a restart of the server`;

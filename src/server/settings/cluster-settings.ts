@@ -1,4 +1,4 @@
-import { addresses, flag, integer, joinTarget } from './setting-kinds.ts';
+import { addresses, flag, integer, joinTarget, time } from './setting-kinds.ts';
 import { optional, setting } from './setting-row.ts';
 
 const hour = 3_600_000;
@@ -35,14 +35,14 @@ export const clusterSettings = {
     note: 'If not, it waits until `dqlited cluster add` adds it to a cluster.',
   }),
   networkLatency: setting({
-    kind: integer('MS', 1, hour),
+    kind: time('MS', 1, hour),
     fallback: 200,
     group: 'cluster',
     doc: 'Longest time that a message between servers usually takes, in milliseconds',
     note: 'The election timeout is 15 times as long, the pause between heartbeats 1.5 times: 3000 and 300 ms by default. After the death of a leader the next one is elected within about 5 times the latency. Give all servers the same value.',
   }),
   fingerprintInterval: setting({
-    kind: integer('MS', 0, 24 * hour),
+    kind: time('MS', 0, 24 * hour),
     fallback: hour,
     group: 'cluster',
     doc: 'How often the servers compare their databases, in milliseconds; 0: never',
@@ -69,28 +69,28 @@ export const clusterSettings = {
     note: 'If not, only `dqlited cluster assign` changes roles. The settings of the current leader apply.',
   }),
   roleInterval: setting({
-    kind: integer('MS', 50, hour),
+    kind: time('MS', 50, hour),
     fallback: 1000,
     group: 'cluster',
     doc: 'How often the leader checks the members and their roles, in milliseconds',
     note: 'A member that fails three checks in a row, and acknowledges no entries of the log, is replaced.',
   }),
   forgetAfter: setting({
-    kind: integer('MS', 0, year),
+    kind: time('MS', 0, year),
     fallback: 0,
     group: 'cluster',
     doc: 'The leader removes a member that has not answered for this time, in milliseconds; 0: never',
     note: 'A voter is replaced first, and is not removed as long as nothing can replace it. So the cluster never loses its majority by this. A removed server comes back with an empty data directory. The time begins again when another server leads.',
   }),
   followerBatchInterval: setting({
-    kind: integer('MS', 0, 1000),
+    kind: time('MS', 0, 1000),
     fallback: 50,
     group: 'cluster',
     doc: 'Followers that a commit does not need get new entries this often, in milliseconds; 0: at once',
     note: 'A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to a fifth of this time longer.',
   }),
   slowDiskHandover: setting({
-    kind: integer('MS', 0, hour),
+    kind: time('MS', 0, hour),
     fallback: 5000,
     group: 'cluster',
     doc: 'A leader hands over leadership when its disk is slow for this time, in milliseconds; 0: never',

@@ -1,9 +1,9 @@
-import { readFileSync } from 'node:fs';
-import { isMap, isScalar, isSeq, parseDocument } from 'yaml';
 import { UsageError } from '../../base/errors.ts';
+import { withoutSecrets } from '../../base/secrets.ts';
 import { isToken, type JoinToken, parseToken } from '../../certificates/token.ts';
+import { type FileSetting, readConfigFile } from './config-file.ts';
+import { readPath } from './home-path.ts';
 import {
-  fileKeyOf,
   flagOf,
   type SettingName,
   type Settings,
@@ -11,6 +11,7 @@ import {
   settingOf,
   variableOf,
 } from './options.ts';
+import type { Reading } from './setting-kinds.ts';
 import { defaultTlsDir, hasCertificate, problemOfTls } from './tls-files.ts';
 
 /**
@@ -24,6 +25,8 @@ export interface Config extends Settings {
   readonly origins: { readonly [Name in SettingName]: Origin };
   /** The token in --join. `join` has its address instead. */
   readonly joinToken: JoinToken | undefined;
+  /** Sentences about values that may not be the ones that were meant. */
+  readonly warnings: readonly string[];
 }
 
 /** The settings that were given on the command line, as text. */
@@ -46,7 +49,9 @@ export function loadConfig(
   environment: { readonly [variable: string]: string | undefined },
 ): Config {
   const problems: string[] = [];
-  const fromFile = readFileSettings(flags.config ?? environment[variableOf('config')], problems);
+  const warnings: string[] = [];
+  const path = flags.config ?? environment[variableOf('config')];
+  const file = path ? readConfigFile(readPath(path).value, { problems, warnings }) : undefined;
   const values: Record<string, unknown> = {};
   const origins: Record<string, Origin> = {};
   for (const name of settingNames) {
@@ -54,19 +59,25 @@ export function loadConfig(
     const given =
       fromFlag(name, flags) ??
       fromVariable(name, environment) ??
-      fromFile.get(name) ??
+      fromFile(file?.get(name)) ??
       fromVariableOfC(name, environment);
-    const reading = given === undefined ? { value: fallback } : kind.read(given.text);
+    const reading: Reading<unknown> =
+      given === undefined ? { value: fallback } : kind.read(given.text);
     origins[name] = given?.origin ?? 'default';
     if ('value' in reading) values[name] = reading.value;
     else problems.push(`${given?.spelling} must be ${reading.expected}, not "${given?.text}"`);
+    if ('warning' in reading) warnings.push(`${given?.spelling} ${reading.warning}`);
   }
   if (problems.length === 0) {
     deriveSettings(values as unknown as DerivedSettings, problems);
     checkTogether(values as unknown as Settings, problems);
   }
-  if (problems.length > 0) throw new UsageError(listed(problems));
-  return Object.freeze({ ...values, origins: Object.freeze(origins) }) as unknown as Config;
+  if (problems.length > 0) throw new UsageError(withoutSecrets(listed(problems)));
+  return Object.freeze({
+    ...values,
+    warnings,
+    origins: Object.freeze(origins),
+  }) as unknown as Config;
 }
 
 function fromFlag(name: SettingName, flags: FlagTexts): Given | undefined {
@@ -86,74 +97,19 @@ function fromVariable(
   return { text, origin: 'variable', spelling };
 }
 
+function fromFile(setting: FileSetting | undefined): Given | undefined {
+  return setting && { ...setting, origin: 'file' };
+}
+
 /** LIBDQLITE_TRACE switches on the trace of C servers with any value except 0. This server also accepts names of parts. */
 function fromVariableOfC(
   name: SettingName,
   { LIBDQLITE_TRACE: text }: { readonly [variable: string]: string | undefined },
 ): Given | undefined {
   if (name !== 'trace' || text === undefined || text === '') return undefined;
-  const known = 'value' in settingOf(name).kind.read(text);
+  const reading = settingOf(name).kind.read(text);
+  const known = text === '0' || ('value' in reading && String(reading.value) !== '');
   return { text: known ? text : '1', origin: 'variable', spelling: 'LIBDQLITE_TRACE' };
-}
-
-/** The settings in the file, as text. Adds mistakes in the file to `problems`. */
-function readFileSettings(path: string | undefined, problems: string[]): Map<SettingName, Given> {
-  const given = new Map<SettingName, Given>();
-  if (path === undefined || path === '') return given;
-  const text = readText(path, problems);
-  if (text === undefined) return given;
-  const document = parseDocument(text, { prettyErrors: true });
-  const [error] = document.errors;
-  if (error !== undefined) problems.push(`${path} is not YAML: ${error.message.split('\n')[0]}`);
-  else if (document.contents === null) return given;
-  else if (!isMap(document.contents)) problems.push(`${path} must hold "name: value" lines`);
-  else {
-    for (const { key, value } of document.contents.items) {
-      addFileSetting(path, scalarText(key), value, given, problems);
-    }
-  }
-  return given;
-}
-
-function addFileSetting(
-  path: string,
-  key: string | undefined,
-  value: unknown,
-  given: Map<SettingName, Given>,
-  problems: string[],
-): void {
-  if (isMap(value)) {
-    // `backup: { to: … }` is the same as `backup-to: …`.
-    for (const inner of value.items) {
-      addFileSetting(path, `${key}-${scalarText(inner.key)}`, inner.value, given, problems);
-    }
-    return;
-  }
-  const name = settingNames.find((candidate) => fileKeyOf(candidate) === key);
-  const text = isSeq(value) ? value.items.map(scalarText).join(',') : scalarText(value);
-  if (name === undefined || name === 'config') {
-    problems.push(`${path} holds "${key}", which is no setting: see docs/configuration.md`);
-  } else if (text === undefined) {
-    problems.push(`${key} in ${path} must be ${settingOf(name).kind.allowed}`);
-  } else {
-    given.set(name, { text, origin: 'file', spelling: `${key} in ${path}` });
-  }
-}
-
-/** The text of a scalar, exactly as it stands in the file. A conversion to a number could round it. */
-function scalarText(node: unknown): string | undefined {
-  if (!isScalar(node) || node.value === null) return undefined;
-  const written = typeof node.value === 'string' ? node.value : node.source;
-  return written ?? String(node.value);
-}
-
-function readText(path: string, problems: string[]): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    problems.push(`cannot read the configuration file: ${(error as Error).message}`);
-    return undefined;
-  }
 }
 
 /** The settings that `deriveSettings` changes. */

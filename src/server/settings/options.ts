@@ -10,6 +10,7 @@ import {
   path,
   type SettingKind,
   size,
+  time,
   traced,
   unsigned64,
 } from './setting-kinds.ts';
@@ -116,14 +117,14 @@ export const settings = {
   }),
   ...backupSettings,
   busyTimeout: setting({
-    kind: integer('MS', 0, hour),
+    kind: time('MS', 0, hour),
     fallback: 5000,
     group: 'limits',
     doc: 'How long a write waits for other writers before "database is locked", in milliseconds',
     live: true,
   }),
   idleTransactionTimeout: setting({
-    kind: integer('MS', 0, 24 * hour),
+    kind: time('MS', 0, 24 * hour),
     fallback: 30_000,
     group: 'limits',
     doc: 'An open transaction without requests is rolled back after this time, in ms; 0: never',
@@ -131,7 +132,7 @@ export const settings = {
     live: true,
   }),
   statementTimeout: setting({
-    kind: integer('MS', 0, 24 * hour),
+    kind: time('MS', 0, 24 * hour),
     fallback: 60_000,
     group: 'limits',
     doc: 'A statement is interrupted after this time, in milliseconds; 0: never',
@@ -239,7 +240,7 @@ export const settings = {
     note: 'The rows are held in memory until the write is committed.',
   }),
   queryStallTimeout: setting({
-    kind: integer('MS', 0, 24 * hour),
+    kind: time('MS', 0, 24 * hour),
     fallback: 60_000,
     group: 'limits',
     doc: 'A query whose client reads no rows is ended after this time, in milliseconds; 0: never',
@@ -260,7 +261,7 @@ export const settings = {
     doc: 'How the server writes its log; auto takes the fastest way that works on this machine',
   }),
   stopTimeout: setting({
-    kind: integer('MS', 0, hour),
+    kind: time('MS', 0, hour),
     fallback: 10_000,
     group: 'operation',
     doc: 'How long a stopping server waits for requests that are under way, in milliseconds',
@@ -274,21 +275,24 @@ export const settings = {
     note: 'A statement that takes more than some milliseconds moves to such a thread, so that other requests do not wait for it. When all threads are busy, the next long statement waits. The last quarter of the threads is for clients that have none; all connections of one user, or from one host, count as one client.',
   }),
   commitDelay: setting({
-    kind: integer('MS', 0, 1000),
+    kind: time('MS', 0, 1000),
     fallback: 5,
     group: 'operation',
     doc: 'How long a commit may wait for the next transactions of a long queue, in milliseconds; 0: never',
     note: 'A commit waits only while at least four other sessions wait for the write lock of its database. Their transactions then share one write to the disks, and the queue moves faster.',
   }),
   busyPoll: optional({
-    kind: integer('US', 0, 10_000),
+    kind: time('US', 0, 10_000),
     unset: '100, or 0 with only one processor',
     group: 'operation',
     doc: 'How long the server stays awake for the next request after an answer, in microseconds; 0: never',
     note: 'The server stays awake only while requests arrive that quickly. This makes clients faster that wait for each answer before the next request. It takes processor time that would be idle, which costs money on some hosts.',
   }),
   logLevel: setting({
-    kind: choice(['error', 'warn', 'info', 'debug', 'trace', 'silent']),
+    kind: choice(['error', 'warn', 'info', 'debug', 'trace', 'silent'], {
+      warning: 'warn',
+      off: 'silent',
+    }),
     fallback: 'info',
     group: 'operation',
     doc: 'Lowest level of the log on stderr; a terminal gets readable text, others get JSON lines',
@@ -303,7 +307,7 @@ export const settings = {
     note: 'The trace has one line for everything that the server does: see docs/tracing.md. Without this setting LIBDQLITE_TRACE applies.',
   }),
   slowStatement: setting({
-    kind: integer('MS', 0, 24 * hour),
+    kind: time('MS', 0, 24 * hour),
     fallback: 1000,
     group: 'operation',
     doc: 'Statements that take longer than this, in milliseconds, are logged as warnings; 0: none',
@@ -339,6 +343,12 @@ export function settingOf(name: SettingName): Setting {
 /** The key in the configuration file: `data-dir`. */
 export function fileKeyOf(name: SettingName): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+/** The setting that a key names: `data-dir`, `data_dir`, `dataDir` and `--data-dir` are the same. */
+export function settingNamed(key: string): SettingName | undefined {
+  const letters = key.replace(/[-_. ]/g, '').toLowerCase();
+  return settingNames.find((name) => name.toLowerCase() === letters);
 }
 
 /** The environment variable: `DQLITED_DATA_DIR`. */

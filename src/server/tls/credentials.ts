@@ -1,6 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { UsageError } from '../../base/errors.ts';
+import { textOfFile } from '../../base/text-file.ts';
 import type { TlsFiles } from '../settings/tls-files.ts';
 
 /** The contents of `TlsFiles`. Plain data, which may cross to another thread. */
@@ -85,7 +86,9 @@ function parsedKey(text: string, source: string): ReturnType<typeof createPrivat
 }
 
 async function textOf(path: string): Promise<string> {
-  return readFile(path, 'utf8').catch((error: Error) => {
-    throw new UsageError(`TLS cannot use ${path}: ${error.message}`, { cause: error });
-  });
+  return readFile(path)
+    .then(textOfFile)
+    .catch((error: Error) => {
+      throw new UsageError(`TLS cannot use ${path}: ${error.message}`, { cause: error });
+    });
 }

@@ -1,0 +1,52 @@
+/** Sizes and times as people write them. Flags, variables, files and URLs are all read here. */
+
+const second = 1000;
+const day = 24 * 3600 * second;
+
+/** The milliseconds of each unit of time, by its names. An `s` may follow each name. Months have no fixed length. */
+const timeUnits: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    'us µs μs usec microsecond': 0.001,
+    'ms msec milli millisecond': 1,
+    's sec second': second,
+    'm min minute': 60 * second,
+    'h hr hour': 3600 * second,
+    'd day': day,
+    'w week': 7 * day,
+    'y yr year': 365 * day,
+  }).flatMap(([names, ms]) => names.split(' ').map((name) => [name, ms] as const)),
+);
+
+/** No quantity is written with more characters. */
+const MAX_LENGTH = 100;
+
+/** A whole number, like `20000` or `20_000`. Undefined for other texts: `1,500` and `1.500` mean different numbers in different countries. */
+export function parseCount(text: string): number | undefined {
+  if (!/^\d+$|^\d{1,3}(_\d{3})+$/.test(text)) return undefined;
+  const count = Number(text.replaceAll('_', ''));
+  return Number.isSafeInteger(count) ? count : undefined;
+}
+
+/** The bytes of `1073741824`, `1GB`, `1 GiB`, `512M` or `1.5Gi`. As usual for memory, every unit is a power of 1024. */
+export function parseSize(text: string): number | undefined {
+  const [, number, prefix] = /^(\d+(?:\.\d+)?|\.\d+)\s?([kmgt])i?b?$/i.exec(text) ?? [];
+  if (prefix === undefined) return parseCount(text.replace(/\s?(b|bytes?)$/i, ''));
+  return Math.round(Number(number) * 1024 ** ('kmgt'.indexOf(prefix.toLowerCase()) + 1));
+}
+
+/** The milliseconds of `5s`, `5m`, `24 hours`, `1.5 h` or `1h30m`, perhaps with a fraction. Undefined without a unit. */
+export function parseTime(text: string): number | undefined {
+  if (text === '' || text.length > MAX_LENGTH) return undefined;
+  const part = /(\d+(?:\.\d+)?|\.\d+)\s?(\p{L}+)\s?/uy;
+  let ms = 0;
+  while (part.lastIndex < text.length) {
+    const [, number, written] = part.exec(text) ?? [];
+    // `1M` is a month in some programs, and a minute in others.
+    if (written === undefined || written === 'M') return undefined;
+    const name = written.toLowerCase();
+    const unitMs = timeUnits.get(name) ?? timeUnits.get(name.replace(/s$/, ''));
+    if (unitMs === undefined) return undefined;
+    ms += Number(number) * unitMs;
+  }
+  return ms;
+}
