@@ -12,11 +12,13 @@ export interface YamlFile {
 
 /** Parses YAML, also with the blanks that editors and web pages put in: tabs before a line, and no-break spaces. */
 export function parseYaml(written: string): YamlFile {
-  const text = written
-    .replace(/^[ \t\u00a0]+/gm, (blanks) =>
-      blanks.replaceAll('\t', '    ').replaceAll('\u00a0', ' '),
-    )
+  const spaced = written
+    .replace(/^[ \u00a0]+/gm, (blanks) => ' '.repeat(blanks.length))
     .replace(/([:,{[])\u00a0/g, '$1 ');
+  // Beside lines that begin with spaces, the depth of a tab is unknown.
+  const text = /^ +[^\s#]/m.test(spaced)
+    ? spaced
+    : spaced.replace(/^\t+/gm, (tabs) => '  '.repeat(tabs.length));
   const lines = new LineCounter();
   const document = parseDocument(text, { prettyErrors: false, lineCounter: lines });
   const lineAt = (offset = 0): number => Math.max(1, lines.linePos(offset).line);

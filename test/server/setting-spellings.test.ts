@@ -5,7 +5,7 @@ import t from 'tap';
 import { readKey } from '../../src/archive/place.ts';
 import { UsageError } from '../../src/base/errors.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { textOfFile } from '../../src/base/text-file.ts';
+import { markedEncoding, textOfFile } from '../../src/base/text-file.ts';
 import { parseAccessFile } from '../../src/server/access/access-file.ts';
 import { hashPassword } from '../../src/server/access/password-hash.ts';
 import { loadConfig } from '../../src/server/settings/config.ts';
@@ -128,6 +128,8 @@ t.test('files give the same result however they were saved', async (t) => {
   }
   t.equal(fromFile(Buffer.from('# für\nvoters: 5\n', 'latin1')).voters, 5);
   t.throws(() => fromFile(Buffer.from(clean, 'latin1')), /line 3: this is no UTF-8/);
+  t.throws(() => fromFile(`${clean}\tto: archive\n`), /line 6: .*Tabs are not allowed/);
+  t.equal(markedEncoding(Buffer.from('ab')), undefined);
   t.throws(() => fromFile('data-dir: “data”'), /line 1: .*typographic quotes/);
   t.throws(() => fromFile(Buffer.from('fffe000076000000', 'hex')), /UTF-32/);
 
