@@ -12,6 +12,7 @@ const longFiles = [
   'cluster/',
   'durability/',
   'archive/',
+  'docs/',
   'hostile/',
   'compat/cluster-replay',
   'storage/native-build',

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { isolatedNetworks } from '../support/networks.ts';
 import { ciOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { buildPackage, debianTree } from './debian.ts';
@@ -26,7 +27,7 @@ t.test(
   async (t) => {
     if (debian.missing !== undefined) return;
     const tree = await installedTree(t, debian.path);
-    const networks = await threeNetworks(t);
+    const networks = await isolatedNetworks(t, ['10.0.0.1', '10.0.0.2', '10.0.0.3']);
     const start = (at: number) => Machine.start(t, tree, networks[at]);
     const machines = await Promise.all([0, 1, 2].map(start));
     const [first, second, third] = machines as [Machine, Machine, Machine];
@@ -78,24 +79,4 @@ async function installedTree(t: Test, debian: string): Promise<string> {
     install,
   );
   return tree;
-}
-
-/** Three network namespaces with the addresses of the page, which reach each other and nothing else. */
-async function threeNetworks(t: Test): Promise<string[]> {
-  const names = ['switch', '1', '2', '3'].map((name) => `dqlited-${process.pid}-${name}`);
-  const ip = (line: string) => command('ip', ...line.split(' '));
-  const [hub = '', ...machines] = names;
-  for (const name of names) await ip(`netns add ${name}`);
-  t.teardown(async () => {
-    for (const name of names) await ip(`netns delete ${name}`);
-  });
-  await ip(`-n ${hub} link add bridge type bridge`);
-  await ip(`-n ${hub} link set bridge up`);
-  for (const [at, name] of machines.entries()) {
-    await ip(`-n ${name} link add eth0 type veth peer name port${at} netns ${hub}`);
-    await ip(`-n ${hub} link set port${at} master bridge up`);
-    await ip(`-n ${name} address add 10.0.0.${at + 1}/24 dev eth0`);
-    for (const device of ['lo', 'eth0']) await ip(`-n ${name} link set ${device} up`);
-  }
-  return machines;
 }

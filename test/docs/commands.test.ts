@@ -1,0 +1,169 @@
+// Types the commands of the pages as a new user would. test/packaging/new-user.test.ts does so for docs/install.md, and
+// test/mixed/migration.test.ts follows the whole of docs/migration.md under load, on loopback.
+import t from 'tap';
+import { namespacesMissing } from '../cluster/namespaces.ts';
+import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
+import { allReady, Host } from './host.ts';
+import { blocksOf, root } from './page.ts';
+
+t.setTimeout(900_000);
+const options = { skip: namespacesMissing() ?? false, timeout: 300_000 };
+
+const sql = (text: string, database = 'app') => `dqlited sql --format csv ${database} "${text}"`;
+const firstNote = sql("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')");
+const notes = (database = 'app') => sql('SELECT text FROM notes', database);
+const threeVoters = /( voter [\s\S]*){3}/;
+
+/** The pages show the commands for 10.0.0.2. The other machines copy their own certificates. */
+const withOwnFolder = (block: string, { ip }: Host) =>
+  block.replace('dqlited-certs/10.0.0.2', `dqlited-certs/${ip}`);
+
+t.test('the first screen of the README gives a server that answers', options, async (t) => {
+  const [host] = await Host.at(t, 1);
+  const [start, use] = blocksOf('README.md', 'dqlited');
+  t.match(start, /^npm start .*\nnpm test /);
+  // npm would leave the server behind when it is killed, so the test runs the script that npm would run.
+  const script = await host.type(`node -p "require('${root}/package.json').scripts.start"`);
+  await host.type(`ln -s ${root}/bin bin`);
+  host.launch(script);
+  await host.ready();
+  t.match(await host.type(use.replace(/.* demo .*/, '')), /hello/);
+});
+
+t.test('docs/security.md starts a cluster by files', options, async (t) => {
+  const hosts = await Host.at(t, 1, 2, 3);
+  const [first, ...others] = hosts;
+  const [onFirst, onOthers] = blocksOf('docs/security.md', 'By files');
+  await first.type(onFirst);
+  for (const host of others) await host.type(withOwnFolder(onOthers, host));
+  await allReady(hosts);
+  await first.type(firstNote);
+  t.match(await others[1].type(notes()), /kept/);
+});
+
+t.test('docs/security.md starts a cluster by tokens', options, async (t) => {
+  const hosts = await Host.at(t, 1, 2, 3);
+  const [first, ...others] = hosts;
+  const [onFirst, onOthers] = blocksOf('docs/security.md', 'By tokens');
+  const [init, start, invite] = onFirst.split('\n');
+  await first.type(`${init}\n${start}`);
+  // The person needs a moment to open the other terminal.
+  await first.expect('test -S data/control.sock && echo listens', /listens/);
+  const tokens = (await first.type(invite)).match(/^dqlited-join:.*$/gm) ?? [];
+  for (const [at, host] of others.entries()) {
+    await host.type(onOthers.replace(/dqlited-join:\S+/, tokens[at]));
+  }
+  await allReady(hosts);
+  await first.type(firstNote);
+  t.match(await others[1].type(notes()), /kept/);
+});
+
+t.test('a cluster by docs/operations.md, with backups by docs/backup.md', options, async (t) => {
+  const hosts = await Host.at(t, 1, 2, 3);
+  const [first, , third] = hosts;
+  const [certificates, onEach] = blocksOf('docs/operations.md', 'Start a cluster');
+  await first.type(certificates);
+  for (const host of hosts) {
+    host.write('dqlited.yaml', blocksOf('docs/backup.md', 'Backups', 'yaml')[0]);
+    // Commands look in /var/lib/dqlited by themselves, which is another folder here.
+    await host.type('export DQLITED_CONFIG=dqlited.yaml DQLITED_DATA_DIR=/var/lib/dqlited');
+    await host.type(withOwnFolder(onEach, host));
+  }
+  await allReady(hosts);
+  await first.type(firstNote);
+
+  await t.test('a server that has lost its disk takes its place again', async (t) => {
+    await first.expect('dqlited cluster list', threeVoters);
+    await third.kill();
+    await third.type(`rm -r /var/lib/dqlited\n${onEach.match(/^dqlited start .*/m)?.[0]}`);
+    await third.ready();
+    await third.expect('dqlited cluster list', threeVoters);
+    t.match(await third.type(notes()), /kept/);
+  });
+
+  await t.test('the wrong DELETE is undone', async (t) => {
+    const archived = 'rm -f now.db; dqlited restore --from /mnt/backup --database app now.db';
+    const count = `${archived}; sqlite3 now.db 'SELECT count(*) FROM notes'`;
+    await first.expect(count, /^1$/m);
+    const moment = new Date().toISOString();
+    await first.type(sql('DELETE FROM notes'));
+    await first.expect(count, /^0$/m);
+    for (const block of blocksOf('docs/backup.md', 'Restore')) {
+      await first.type(block.replaceAll(/--at "[^"]*"/g, `--at ${moment}`));
+    }
+    t.match(await first.type("sqlite3 before.db 'SELECT text FROM notes'"), /kept/);
+    t.match(await first.type(notes('app_before')), /kept/);
+  });
+
+  await t.test('all servers are lost, and come back from the archive', async (t) => {
+    await first.expect('dqlited restore --from /mnt/backup --database app_before last.db', /^/);
+    await Promise.all(hosts.map((host) => host.kill()));
+    const [block] = blocksOf('docs/backup.md', 'All servers are lost');
+    const commands = block.replaceAll('s3://bucket/path', '/mnt/backup');
+    for (const host of hosts) {
+      await host.type('rm -r /var/lib/dqlited');
+      await host.type(host === first ? commands : commands.replace(/.*# only on .*/g, ''));
+    }
+    await allReady(hosts);
+    await third.expect('dqlited cluster list', threeVoters);
+    t.match(await third.type(notes('app_before')), /kept/);
+  });
+});
+
+t.test('docs/backup.md restores from an encrypted archive', options, async (t) => {
+  const [host] = await Host.at(t, 1);
+  const [key, start, restore] = blocksOf('docs/backup.md', 'Encryption')[0].split('\n');
+  await host.type(`${key}\n${start.replace('…', '')}`);
+  await host.ready();
+  await host.type(firstNote);
+  const toFile = restore.replace('…', '--database app app.db');
+  await host.expect(`rm -f app.db; ${toFile}; sqlite3 app.db 'SELECT text FROM notes'`, /kept/);
+  await t.rejects(host.type('dqlited restore --from /mnt/backup --database app open.db'), /key/);
+});
+
+t.test('three applications by docs/embedding.md are a cluster', options, async (t) => {
+  const page = 'docs/embedding.md';
+  const title = 'A server inside of your application';
+  const hosts = await Host.at(t, 1, 2, 3);
+  const program = [...blocksOf(page, title, 'js'), ...blocksOf(page, 'Stop', 'js')].join('');
+  await hosts[0].type(blocksOf(page, title)[0]);
+  for (const host of hosts) {
+    await host.type(`scp -r 10.0.0.1:dqlited-certs/${host.ip} /var/lib/my-app-tls`);
+    await host.type(`mkdir node_modules; ln -s ${root} node_modules/dqlited`);
+    const own = program.replace("address: '10.0.0.1", `address: '${host.ip}`);
+    host.write('app.mjs', `${own}console.log('ready');\n`);
+    host.launch('node app.mjs');
+  }
+  const applications = await allReady(hosts);
+  t.match(await hosts[1].type(blocksOf(page, 'Start')[0]), /10\.0\.0\.3:9001[\s\S]*count\(\*\)/);
+  t.equal(await applications[0].stop(), 0, 'SIGTERM ends an application');
+});
+
+t.test(
+  'docs/migration.md joins a C server in a network, and takes over its directory',
+  { ...options, skip: options.skip || (cNodeMissing() ?? false) },
+  async (t) => {
+    const page = 'docs/migration.md';
+    const [old, fresh] = await Host.at(t, 1, 11);
+    const { command, args } = cNodeCommand({
+      host: old.ip,
+      port: 9001,
+      directory: '/var/lib/dqlite',
+    });
+    await old.type('mkdir /var/lib/dqlite');
+    old.launch([command, ...args].join(' '));
+    await old.ready();
+
+    const [servers, starts] = blocksOf(page, 'Server by server');
+    await fresh.type(`${servers}${starts.split('\n')[0]}`);
+    await fresh.ready();
+    await fresh.expect('dqlited cluster list', /10\.0\.0\.11:9001/);
+
+    await old.kill();
+    const inPlace = blocksOf(page, 'In place')[0].match(/^dqlited start .*--id.*/m)?.[0] ?? '';
+    await old.type(inPlace.replace('--id 2 --address 10.0.0.2', '--id 1 --address 10.0.0.1'));
+    await old.ready();
+    await fresh.type(firstNote);
+    t.match(await fresh.type(notes()), /kept/);
+  },
+);
