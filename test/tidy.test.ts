@@ -5,9 +5,9 @@ import { printedPages } from '../scripts/docs.ts';
 import { settingNames, settingOf } from '../src/server/settings/options.ts';
 
 /**
- * Room → rooms that it may import. A room is a folder of `src`, `src/gateway` or `src/server`, or the client
+ * Module → modules that it may import. A module is a folder of `src`, `src/gateway` or `src/server`, or the client
  * library.
- * docs/architecture.md says what each holds. No two rooms may import each other, directly or through others.
+ * docs/architecture.md says what each holds. No two modules may import each other, directly or through others.
  */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
   base: [],
@@ -112,10 +112,10 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * The room of a file. Undefined for `src/server/daemon.ts` and the files beside it: they put the rooms together and may
+ * The module of a file. Undefined for `src/server/daemon.ts` and the files beside it: they put the modules together and may
  * import everything.
  */
-function roomOf(path: string): string | undefined {
+function moduleOf(path: string): string | undefined {
   const [, folder = '', inner = ''] = path.split('/');
   const isFile = inner.endsWith('.ts');
   if (folder === 'server') return isFile ? undefined : `server/${inner}`;
@@ -148,16 +148,16 @@ const code = ['src', 'packages', 'test', 'scripts', 'bench']
   .flatMap(filesUnder)
   .filter((path) => /\.(tsx?|mjs)$/.test(path));
 
-t.test('each room imports only what the table allows', (t) => {
+t.test('each module imports only what the table allows', (t) => {
   const wrong: string[] = [];
   for (const path of sources) {
-    const room = roomOf(path);
-    if (room === undefined) continue;
+    const module = moduleOf(path);
+    if (module === undefined) continue;
     for (const [, target = ''] of read(path).matchAll(/(?:from|import) '(\.[^']+)'/g)) {
       const to = relative(root, resolve(root, dirname(path), target));
-      const other: string | undefined = /^(src|packages)\//.test(to) ? roomOf(to) : room;
+      const other: string | undefined = /^(src|packages)\//.test(to) ? moduleOf(to) : module;
       const allowed =
-        other === room || (other !== undefined && mayImport[room]?.includes(other) === true);
+        other === module || (other !== undefined && mayImport[module]?.includes(other) === true);
       if (!allowed) wrong.push(`${path} -> ${to}`);
     }
   }
@@ -165,15 +165,15 @@ t.test('each room imports only what the table allows', (t) => {
   t.end();
 });
 
-t.test('no rooms import each other in a circle', (t) => {
+t.test('no modules import each other in a circle', (t) => {
   const done = new Set<string>();
-  const follow = (room: string, path: readonly string[]): void => {
-    t.notOk(path.includes(room), [...path, room].join(' -> '));
-    if (done.has(room) || path.includes(room)) return;
-    for (const next of mayImport[room] ?? []) follow(next, [...path, room]);
-    done.add(room);
+  const follow = (module: string, path: readonly string[]): void => {
+    t.notOk(path.includes(module), [...path, module].join(' -> '));
+    if (done.has(module) || path.includes(module)) return;
+    for (const next of mayImport[module] ?? []) follow(next, [...path, module]);
+    done.add(module);
   };
-  for (const room of Object.keys(mayImport)) follow(room, []);
+  for (const module of Object.keys(mayImport)) follow(module, []);
   t.end();
 });
 
@@ -229,7 +229,7 @@ t.test('the pages that list what code defines are in step with it', (t) => {
   t.end();
 });
 
-t.test('the architecture page names files that exist, and every room', (t) => {
+t.test('the architecture page names files that exist, and every module', (t) => {
   const page = read('docs/architecture.md');
   const gone = [
     ...page.matchAll(/`((?:src\/)?(?:gateway|protocol|raft|server|sql|storage|vfs)\/[a-z/-]+)`/g),
@@ -241,9 +241,9 @@ t.test('the architecture page names files that exist, and every room', (t) => {
       return !isThere('') && !isThere('.ts');
     });
   t.strictSame(gone, []);
-  const rooms = Object.keys(mayImport).map((room) => room.split('/').at(-1));
+  const modules = Object.keys(mayImport).map((module) => module.split('/').at(-1));
   t.strictSame(
-    rooms.filter((room) => !new RegExp(`^\\| \`[a-z/]*${room}\` \\|`, 'm').test(page)),
+    modules.filter((module) => !new RegExp(`^\\| \`[a-z/]*${module}\` \\|`, 'm').test(page)),
     [],
   );
   t.end();
