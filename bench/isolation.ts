@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { connect, type Database } from '../packages/client/src/index.ts';
-import { setThreadPriority } from '../src/server/process/thread-priority.ts';
+import { system } from '../src/native/system.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { handshake, request, WireConnection } from '../test/support/wire.ts';
@@ -121,7 +121,7 @@ export async function measureIsolation(options: IsolationOptions): Promise<void>
   const echo = await startEcho();
   const disk = await startEcho(join(directoryUntilExit(), 'file'));
   // The servers have the usual priority: they run already.
-  setThreadPriority(CLIENT_PRIORITY);
+  system.setThreadPriority(CLIENT_PRIORITY);
   const databases = await Promise.all(
     [large, large, small, small].map((name) => open(daemon, name)),
   );

@@ -4,12 +4,13 @@
  * Usage: node --import=tsx bench/larger-than-memory.ts [--megabytes N] [--memory BYTES] [--seconds N] [--rounds N] [--parts LIST]
  *   [--directory DIR] [--small-only]
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { connect, type Database } from '../packages/client/src/index.ts';
-import { setThreadPriority } from '../src/server/process/thread-priority.ts';
+import { system } from '../src/native/system.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { type OtherLoad, otherLoads } from './other-load.ts';
@@ -56,7 +57,7 @@ const memories = {
 };
 const contestants: Contestant[] = [];
 for (const [name, memory] of Object.entries(memories)) contestants.push(await start(name, memory));
-setThreadPriority(clientPriority);
+system.setThreadPriority(clientPriority);
 const parts = values.parts.split(',');
 try {
   for (let round = 0; round < Number(values.rounds); round++) {

@@ -6,19 +6,22 @@
  */
 
 const { readFileSync } = require('node:fs');
+const { join } = require('node:path');
 const { version } = require('./package.json');
 
-function platformName() {
-  if (process.platform !== 'linux') return undefined;
-  // The C library that this process has mapped. A report of Node.js names it too, and takes ten times as long.
-  const usesMusl = readFileSync('/proc/self/maps', 'latin1').includes('/ld-musl-');
-  return `linux-${process.arch}-${usesMusl ? 'musl' : 'gnu'}`;
+/** The C library that this process has mapped. A report of Node.js names it too, and takes ten times as long. */
+function usesMusl() {
+  try {
+    return readFileSync('/proc/self/maps', 'latin1').includes('/ld-musl-');
+  } catch {
+    return process.report.getReport().header.glibcVersionRuntime === undefined;
+  }
 }
 
 function load() {
   if (process.env.NATIVE_AIO === 'off') return { reason: 'switched off by NATIVE_AIO=off' };
-  const platform = platformName();
-  if (platform === undefined) return { reason: `the addon needs Linux, and this is ${process.platform}` };
+  if (process.platform !== 'linux') return { reason: `the addon needs Linux, and this is ${process.platform}` };
+  const platform = `linux-${process.arch}-${usesMusl() ? 'musl' : 'gnu'}`;
   const problems = [];
   const file = `native-aio.${platform}.node`;
   for (const path of [`./${file}`, `./npm/${platform}/${file}`, `@dqlited/native-aio-${platform}`]) {
@@ -27,10 +30,12 @@ function load() {
       if (addon.version() === version) return { addon };
       problems.push(`${path} is version ${addon.version()}, not ${version}`);
     } catch (error) {
-      problems.push(error.code === 'MODULE_NOT_FOUND' ? `${path} is not there` : error.message);
+      if (error.code !== 'MODULE_NOT_FOUND') problems.push(error.message);
     }
   }
-  return { reason: problems.join('; ') };
+  const state = problems.length === 0 ? 'is not built' : `cannot be loaded (${problems.join('; ')})`;
+  const command = `node ${join(__dirname, 'build.mjs')}`;
+  return { reason: `the addon for io_uring ${state}: install cargo, run "${command}", and start the server again` };
 }
 
 module.exports = load();

@@ -19,6 +19,7 @@ const longFiles = [
   'storage/crash',
   'storage/quick-start',
   'storage/scrub',
+  'portable/laptop',
   'sql/random',
   'cli/database',
   'cli/demo',

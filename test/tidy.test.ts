@@ -47,7 +47,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'server/process': ['base', 'native'],
   'server/settings': ['base', 'certificates'],
   'server/sockets': ['base', 'native'],
-  'server/sql': ['base', 'storage', 'vfs', 'sql', 'gateway/ports', 'server/process'],
+  'server/sql': ['base', 'native', 'storage', 'vfs', 'sql', 'gateway/ports', 'server/process'],
   'server/tls': [
     ...['base', 'native', 'client', 'certificates'],
     ...['server/process', 'server/settings'],
@@ -69,13 +69,15 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     ...['server/tls', 'server/peers', 'server/consensus', 'server/observe'],
     'server/scrub',
   ],
-  'server/backup': [...['base', 'archive', 'server/process', 'server/thread', 'server/observe']],
+  'server/backup': [
+    ...['base', 'native', 'archive', 'server/process', 'server/thread', 'server/observe'],
+  ],
   'server/clients': [
     ...['base', 'native', 'protocol', 'gateway', 'gateway/ports', 'gateway/sessions'],
     ...['server/process', 'server/sockets', 'server/observe', 'server/tls'],
   ],
   'server/access': [
-    ...['base', 'protocol', 'gateway/ports'],
+    ...['base', 'native', 'protocol', 'gateway/ports'],
     ...['server/process', 'server/clients', 'server/observe'],
   ],
   'server/metrics': [
@@ -90,7 +92,16 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     ...['base', 'protocol', 'storage', 'client', 'admin', 'server/process', 'server/settings'],
   ],
   'server/scrub': [
-    ...['base', 'protocol', 'storage', 'client', 'admin', 'server/process', 'server/observe'],
+    ...[
+      'base',
+      'native',
+      'protocol',
+      'storage',
+      'client',
+      'admin',
+      'server/process',
+      'server/observe',
+    ],
   ],
   'server/members': [
     ...['base', 'protocol', 'raft', 'storage', 'client', 'admin', 'gateway/ports'],
@@ -108,7 +119,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     ...['server/observe', 'server/offline'],
   ],
   embedded: ['base', 'native', 'client'],
-  testing: ['client', 'embedded'],
+  testing: ['native', 'client', 'embedded'],
 };
 
 /**
@@ -174,6 +185,12 @@ t.test('no modules import each other in a circle', (t) => {
     done.add(module);
   };
   for (const module of Object.keys(mayImport)) follow(module, []);
+  t.end();
+});
+
+t.test('only the interface to the system reads /proc', (t) => {
+  const readers = sources.filter((path) => /['`]\/proc\//.test(withoutComments(read(path))));
+  t.strictSame(readers.sort(), ['src/native/linux-system.ts', 'src/native/system.ts']);
   t.end();
 });
 

@@ -1,4 +1,4 @@
-import { Worker } from 'node:worker_threads';
+import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { EmbeddedServer } from './embedded-server.ts';
 import type { LogLine } from './log-line.ts';
 import type { ServerThreadData, TestControls } from './messages.ts';
@@ -13,8 +13,9 @@ export interface StartOptions {
 }
 
 /** The compiled file runs the compiled thread, the source runs the source. */
+const isSource = import.meta.url.endsWith('.ts');
 const ENTRY = new URL(
-  import.meta.url.endsWith('.ts') ? '../server/embedded-worker.ts' : './embedded-worker.js',
+  isSource ? '../server/embedded-worker.ts' : './embedded-worker.js',
   import.meta.url,
 );
 
@@ -46,6 +47,8 @@ export async function startThread(
   signal?.throwIfAborted();
   const texts = textsOf(log === undefined ? { logLevel: 'silent', ...settings } : settings);
   const worker = new Worker(ENTRY, {
+    // The source needs the loader for TypeScript that the flags name.
+    ...(isSource ? {} : withoutFlagsOfNode()),
     name: 'dqlited',
     workerData: { settings: texts, test } satisfies ServerThreadData,
     // What packages of others print on this thread must not appear in the output of the application.
@@ -64,6 +67,16 @@ export async function startThread(
   } finally {
     signal?.removeEventListener('abort', abort);
   }
+}
+
+/**
+ * A thread would inherit the flags of the application's `node`. With `--input-type` it cannot start, and `--import` or `--require` would
+ * run the application's modules on each thread of the server.
+ */
+function withoutFlagsOfNode(): WorkerOptions {
+  // biome-ignore lint/style/noProcessEnv: the thread inherits all other variables
+  const { NODE_OPTIONS: _, ...env } = process.env;
+  return { execArgv: [], env };
 }
 
 /** The settings as texts, which the server checks in the same way as those of the command line. */

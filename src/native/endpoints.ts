@@ -25,6 +25,7 @@ export function connectTo(endpoint: Endpoint, options: TcpOptions): Socket {
 
 function openSocket(endpoint: Endpoint, options: TcpOptions): Socket {
   if (!('path' in endpoint)) return connect({ ...endpoint, ...options });
+  expectLinux();
   if (!needsAddon) return connect(endpoint);
   const result = addonForSockets().connectAbstractSocket(endpoint.path.slice(1));
   if (result < 0) return new Socket().destroy(systemError('connect', result));
@@ -40,6 +41,7 @@ function openSocket(endpoint: Endpoint, options: TcpOptions): Socket {
  * @param backlog How many new connections the kernel keeps until the server accepts them.
  */
 export async function listenOn(server: Server, endpoint: Endpoint, backlog: number): Promise<void> {
+  if ('path' in endpoint) expectLinux();
   const target = 'path' in endpoint && needsAddon ? boundSocket(endpoint.path) : endpoint;
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
@@ -48,6 +50,11 @@ export async function listenOn(server: Server, endpoint: Endpoint, backlog: numb
       resolve();
     });
   });
+}
+
+function expectLinux(): void {
+  if (process.platform === 'linux') return;
+  throw new Error('an address that starts with @ needs Linux: use HOST:PORT');
 }
 
 function boundSocket(path: string): { readonly fd: number } {

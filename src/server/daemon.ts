@@ -10,7 +10,7 @@ import { SqlStateMachine } from '../sql/state-machine.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
 import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
 import { DataDirectory } from '../storage/directory.ts';
-import { type OpenedDisk, openDisk } from '../storage/open-disk.ts';
+import { type OpenedDisk, openDiskFor } from '../storage/open-disk.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { ClientAccess } from './access/client-access.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
@@ -105,12 +105,18 @@ export class Daemon {
     const store = createPageStore(config, directory.path, parts.fatal);
     let raft: RaftThread | undefined;
     try {
-      const disk = openDisk(config.diskBackend);
+      const disk = await openDiskFor(directory.path, config.diskBackend);
+      logger.info(
+        { backend: disk.backend, reason: disk.reason },
+        'the log is written with this backend',
+      );
       const storage = { access, config, directory, disk: disk.disk, listener, logger, onWaiting };
       const port = await openPort(storage);
       const { identity, tls } = port;
       const log = archiveChannel(config);
-      const raftOptions = raftThreadOptions(config, identity, directory.path, {
+      // The Raft thread opens a disk of its own, and must not choose a back end that has failed here.
+      const diskBackend = disk.backend === 'node' ? 'node' : config.diskBackend;
+      const raftOptions = raftThreadOptions({ ...config, diskBackend }, identity, directory.path, {
         ...{ isEmbedded: parts.isEmbedded, log: log?.port1, tls: peerTlsOptions(tls, access) },
       });
       const trace = openTrace(raftOptions.trace);

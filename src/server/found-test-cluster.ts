@@ -1,7 +1,7 @@
 import type { ServerId } from '../base/ids.ts';
 import { bootstrap, isFresh } from '../storage/bootstrap.ts';
 import { createFolder } from '../storage/create-folder.ts';
-import { openDisk } from '../storage/open-disk.ts';
+import { openDiskFor } from '../storage/open-disk.ts';
 import { withRoles } from './forming/next-step.ts';
 import type { Config } from './settings/config.ts';
 
@@ -17,7 +17,7 @@ export async function foundTestCluster({
   voters,
 }: Config): Promise<void> {
   await createFolder(dataDir);
-  const { disk } = openDisk(diskBackend);
+  const { disk } = await openDiskFor(dataDir, diskBackend);
   if (!(await isFresh(disk, dataDir))) return;
   const members = cluster.map((address, at) => ({ id: BigInt(at + 1) as ServerId, address }));
   await bootstrap(disk, dataDir, { servers: withRoles(members, voters, standbys) });

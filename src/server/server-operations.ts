@@ -7,6 +7,7 @@ import type {
 } from '../certificates/invitations.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import type { Interruption, SessionStatus } from '../gateway/ports/session-status.ts';
+import { system } from '../native/system.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { SqlStateMachine } from '../sql/state-machine.ts';
@@ -163,7 +164,7 @@ export class ServerOperations implements Operations {
   #load(): Load {
     const { busySessionCount, shared } = this.#parts.gateway;
     const { reads, writes, phases, failures } = shared.times;
-    const { user, system } = process.cpuUsage();
+    const used = process.cpuUsage();
     return {
       at: performance.now() - this.#startedAt,
       reads: reads.read(),
@@ -171,8 +172,8 @@ export class ServerOperations implements Operations {
       phases,
       failures: [...failures.values()].reduce((sum, count) => sum + count, 0),
       busyMs: performance.eventLoopUtilization().active,
-      processorMs: (user + system) / 1000,
-      residentBytes: process.memoryUsage.rss(),
+      processorMs: (used.user + used.system) / 1000,
+      residentBytes: system.residentBytes(),
       requestsUnderWay: busySessionCount,
     };
   }

@@ -98,7 +98,11 @@ function open(backend: DiskBackend): Opened {
 /** Whether the file system supports direct I/O, and whether the device needs flushes. */
 async function describe(path: string): Promise<{ directIo: boolean; flushes: boolean }> {
   const { O_DIRECT, O_WRONLY } = constants;
-  const direct = await openDescriptor(path, O_WRONLY | O_DIRECT).catch(() => undefined);
+  // macOS has no such flag.
+  const direct =
+    O_DIRECT === undefined
+      ? undefined
+      : await openDescriptor(path, O_WRONLY | O_DIRECT).catch(() => undefined);
   const descriptor = direct ?? (await openDescriptor(path, O_WRONLY));
   const flushes = await needsFlush(descriptor);
   await closeDescriptor(path, descriptor);

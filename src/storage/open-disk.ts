@@ -1,7 +1,9 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { loadNativeAddon, type NativeAddon } from '../native/addon.ts';
-import type { Disk } from './disk.ts';
+import { blockBytes, type Disk } from './disk.ts';
 import { NativeDisk } from './native-disk.ts';
-import { NodeDisk } from './node-disk.ts';
+import { NodeDisk, touch } from './node-disk.ts';
 
 /** The ways to write the log, best first. */
 export const diskBackends = ['io_uring', 'thread', 'node'] as const;
@@ -28,6 +30,40 @@ export function openDisk(wanted: DiskBackend | 'auto' = 'auto'): OpenedDisk {
     return { disk: new NodeDisk(), backend: 'node', reason };
   }
   return wanted === 'auto' ? bestOf(addon) : exactly(addon, wanted);
+}
+
+/**
+ * The same for the log in `directory`. The writer thread uses a system call that some kernels refuse, such as gVisor, and only a write
+ * tells. So `auto` tries one before it relies on that thread.
+ */
+export async function openDiskFor(
+  directory: string,
+  wanted: DiskBackend | 'auto',
+): Promise<OpenedDisk> {
+  const opened = openDisk(wanted);
+  if (wanted !== 'auto' || opened.backend !== 'thread') return opened;
+  const refusal = await refusalOfWrite(opened.disk, join(directory, 'tmp-probe'));
+  if (refusal === undefined) return opened;
+  if (opened.disk instanceof NativeDisk) opened.disk.close();
+  const reason = `${opened.reason}; the kernel refuses the writes of a writer thread: ${refusal}`;
+  return { disk: new NodeDisk(), backend: 'node', reason };
+}
+
+/** The errors with which a kernel or a sandbox refuses a system call or one of its flags. */
+const refusals = ['ENOTSUP', 'ENOSYS', 'EINVAL', 'EPERM'];
+
+/** Other failures, such as a full disk, are left to the writes of the log, which know what to do. */
+async function refusalOfWrite(disk: Disk, path: string): Promise<string | undefined> {
+  try {
+    await touch(path);
+    const file = await disk.openLog(path);
+    await file.writeDurably(disk.allocate(blockBytes), 0).finally(() => file.close());
+    return undefined;
+  } catch (error) {
+    return refusals.find((code) => code === (error as NodeJS.ErrnoException).code);
+  } finally {
+    await rm(path, { force: true });
+  }
 }
 
 function exactly(addon: NativeAddon, backend: 'io_uring' | 'thread'): OpenedDisk {

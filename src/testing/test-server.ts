@@ -1,7 +1,8 @@
+import { closeSync } from 'node:fs';
 import type { EmbeddedServer, ServerSettings } from '../embedded/index.ts';
 import type { TestControls } from '../embedded/messages.ts';
 import { startThread } from '../embedded/start-server.ts';
-import { closeLeftFiles } from './left-files.ts';
+import { system } from '../native/system.ts';
 
 /** One server of a `TestCluster`. */
 export class TestServer {
@@ -34,7 +35,10 @@ export class TestServer {
     this.#running = undefined;
     if (server === undefined) return;
     await server.kill();
-    if (this.#settings.dataDir !== undefined) closeLeftFiles(this.#settings.dataDir);
+    const { dataDir } = this.#settings;
+    if (dataDir === undefined) return;
+    // A process that dies leaves no open files, but a thread does. The files would keep their memory after they were removed.
+    for (const descriptor of system.descriptorsBelow(dataDir)) closeSync(descriptor);
   }
 
   /** Starts a server that was killed, with its data. Resolves when it serves clients. */

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { release } from 'node:os';
 import t from 'tap';
 import { loadNativeAddon } from '../../src/native/addon.ts';
-import { setThreadPriority } from '../../src/server/process/thread-priority.ts';
+import { system } from '../../src/native/system.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
@@ -17,7 +17,7 @@ const hasSlices =
   loadNativeAddon().addon !== undefined;
 
 /** Root may, but not in every container. */
-const mayRaise = hasSlices && setThreadPriority(-1) && setThreadPriority(0);
+const mayRaise = hasSlices && system.setThreadPriority(-1) && system.setThreadPriority(0);
 
 t.test('threads that answer small requests come before those of V8', async (t) => {
   const daemon = await daemonFor(t);

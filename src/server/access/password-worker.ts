@@ -1,5 +1,5 @@
 import { parentPort } from 'node:worker_threads';
-import { setThreadPriority } from '../process/thread-priority.ts';
+import { system } from '../../native/system.ts';
 import { isPassword, parsePasswordHash } from './password-hash.ts';
 
 /** A password to compare with its hash. */
@@ -11,7 +11,7 @@ export interface PasswordQuestion {
 /** Linux gives each thread a priority of its own: requests come before passwords. */
 const LOWEST_PRIORITY = 19;
 
-setThreadPriority(LOWEST_PRIORITY);
+system.setThreadPriority(LOWEST_PRIORITY);
 parentPort?.on('message', ({ hash, password }: PasswordQuestion) => {
   const stored = parsePasswordHash(hash);
   parentPort?.postMessage(stored !== undefined && isPassword(password, stored));

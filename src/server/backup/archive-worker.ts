@@ -4,8 +4,8 @@ import { ArchiveWriter } from '../../archive/archive-writer.ts';
 import { openPlace, readKey } from '../../archive/place.ts';
 import { assert } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
+import { system } from '../../native/system.ts';
 import { nodeClock } from '../process/node-clock.ts';
-import { setThreadPriority } from '../process/thread-priority.ts';
 import { LogReader } from '../thread/log-feed.ts';
 import type { ArchiveThreadData, FromArchiveThread, ToArchiveThread } from './archive-messages.ts';
 
@@ -41,7 +41,7 @@ class NewestEntry {
 
 /** The archive thread: compresses, encrypts and stores the log, beside everything that clients wait for. */
 async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
-  setThreadPriority(priority);
+  system.setThreadPriority(priority);
   const post = (message: FromArchiveThread): void => port.postMessage(message);
   const store = await openPlace(data.place);
   const newestEntry = new NewestEntry(port);

@@ -35,8 +35,7 @@ export function openRaftStore(
 ): DiskRaftStore {
   const { directory, trailingEntries, autoRecovery, checkpointFromBytes, filedFromBytes } = options;
   const trailingBytes = options.trailingBytes ?? Number.POSITIVE_INFINITY;
-  const { disk, backend, reason } = openDisk(options.disk);
-  logger.info({ backend, reason }, 'the log is written with this backend');
+  const { disk } = openDisk(options.disk);
   return new DiskRaftStore({
     disk,
     directory,

@@ -1,5 +1,6 @@
-import { readdirSync } from 'node:fs';
 import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node:perf_hooks';
+import { getHeapStatistics } from 'node:v8';
+import { system } from '../../native/system.ts';
 
 /** How long the event loop of the main thread kept something waiting that was due. */
 export interface DelaySample {
@@ -36,15 +37,14 @@ export class ProcessMeter {
   #count = 0;
 
   sample(): ProcessSample {
-    const { user, system } = process.cpuUsage();
-    const { rss, heapUsed } = process.memoryUsage();
+    const used = process.cpuUsage();
     return {
       nodeVersion: process.version,
       startedAtSeconds: performance.timeOrigin / 1000,
-      processorSeconds: (user + system) / 1e6,
-      residentBytes: rss,
-      heapBytes: heapUsed,
-      openFiles: readdirSync('/proc/self/fd').length,
+      processorSeconds: (used.user + used.system) / 1e6,
+      residentBytes: system.residentBytes(),
+      heapBytes: getHeapStatistics().used_heap_size,
+      openFiles: system.descriptors().length,
       busySeconds: performance.eventLoopUtilization().active / 1000,
       delay: this.#delay(),
     };

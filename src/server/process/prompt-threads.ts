@@ -1,6 +1,5 @@
-import { readdirSync } from 'node:fs';
 import { loadNativeAddon } from '../../native/addon.ts';
-import { setThreadPriority } from './thread-priority.ts';
+import { system } from '../../native/system.ts';
 
 /** The shortest time slice that Linux knows. */
 const shortestSliceMicroseconds = 100;
@@ -25,9 +24,10 @@ export function wakeSoon(): boolean {
  */
 export function lowerThreadsOfV8(): void {
   // V8's threads have the lowest numbers after the main thread, unless the numbers of the system have begun anew in between.
-  const threads = readdirSync('/proc/self/task')
-    .map(Number)
+  const threads = system
+    .threads()
     .filter((thread) => thread > process.pid)
     .sort((a, b) => a - b);
-  for (const thread of threads.slice(0, threadsOfV8)) setThreadPriority(priorityOfV8, thread);
+  for (const thread of threads.slice(0, threadsOfV8))
+    system.setThreadPriority(priorityOfV8, thread);
 }

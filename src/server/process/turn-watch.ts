@@ -1,7 +1,8 @@
-import { closeSync, openSync, readSync } from 'node:fs';
 import { PerformanceObserver } from 'node:perf_hooks';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
+import type { ThreadTimes } from '../../native/operating-system.ts';
+import { system } from '../../native/system.ts';
 import { nodeClock } from './node-clock.ts';
 
 /** What a thread has done for most of a long turn. `blocked`: it waited for the disk or for another thread. */
@@ -14,13 +15,6 @@ export type LongTurn = {
   /** Undefined: the system does not tell. */
   readonly because: TurnReason | undefined;
 };
-
-/** How a thread has spent its time since it began, as the kernel sees it. */
-export interface ThreadTimes {
-  readonly ranMs: number;
-  /** It was ready to run, and others had the processors. */
-  readonly waitedMs: number;
-}
 
 /** What a watch works with. */
 export interface TurnWatchParts {
@@ -146,7 +140,8 @@ export function watchTurns(): TurnWatch {
       return { cancel: () => clearTimeout(timer) };
     },
   };
-  const watch = new TurnWatch({ clock, ...timesOfThisThread() });
+  const times = system.openThreadTimes();
+  const watch = new TurnWatch({ clock, times: () => times?.read(), onClose: () => times?.close() });
   const sinceHostStartMs = nodeClock.now() - performance.now();
   const observer = new PerformanceObserver((list) => {
     for (const { duration, startTime } of list.getEntries()) {
@@ -155,21 +150,4 @@ export function watchTurns(): TurnWatch {
   });
   observer.observe({ entryTypes: ['gc'] });
   return watch;
-}
-
-/** Reads proc_pid_schedstat(5). Some containers and kernels do not have it. */
-function timesOfThisThread(): Pick<TurnWatchParts, 'onClose' | 'times'> {
-  const text = Buffer.alloc(64);
-  try {
-    // It stays open, because it is read often.
-    const file = openSync('/proc/thread-self/schedstat', 'r');
-    const times = (): ThreadTimes => {
-      const length = readSync(file, text, 0, text.length, 0);
-      const [ranNs = 0, waitedNs = 0] = text.toString('latin1', 0, length).split(' ').map(Number);
-      return { ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
-    };
-    return { times, onClose: () => closeSync(file) };
-  } catch {
-    return { times: () => undefined };
-  }
 }

@@ -1,9 +1,9 @@
 import { setTimeout } from 'node:timers/promises';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
+import { system } from '../../native/system.ts';
 import { scrubDirectory } from '../../storage/scrub/scrub-directory.ts';
 import { SlowDisk } from '../../storage/scrub/slow-disk.ts';
-import { setThreadPriority } from '../process/thread-priority.ts';
 import type { FromScrubThread, ScrubThreadData } from './scrub-messages.ts';
 
 /** Linux gives each thread a priority of its own: requests and Raft come first. */
@@ -15,7 +15,7 @@ const mostBytesPerMs = 32 * 1024;
 
 async function run(port: MessagePort, { directory }: ScrubThreadData): Promise<void> {
   const post = (message: FromScrubThread): void => port.postMessage(message);
-  setThreadPriority(priority);
+  system.setThreadPriority(priority);
   let readBytes = 0;
   const disk = new SlowDisk(async (bytes, tookMs) => {
     readBytes += bytes;

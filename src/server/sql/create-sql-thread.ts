@@ -1,11 +1,11 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
 import type { LongWork } from '../../gateway/ports/long-work.ts';
+import { system } from '../../native/system.ts';
 import type { FromSqlThread, Job } from '../../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../../sql/thread/thread-pool.ts';
 import { endUse, newUse } from '../../vfs/temporary-space.ts';
-import { setThreadPriority } from '../process/thread-priority.ts';
 import type { SqlThreadData } from './sql-worker.ts';
 import { statementPriority } from './statement-priority.ts';
 
@@ -30,7 +30,7 @@ export function sqlThreadCreator(
   return (events, turn) => {
     const temporaryUse = newUse(data.limits.temporaryUse);
     const limits = { ...data.limits, temporaryUse };
-    const others = new Set(threadsOfProcess());
+    const others = new Set(system.threads());
     const worker = new Worker(program, {
       name: 'sql',
       eval: !isSource,
@@ -38,8 +38,8 @@ export function sqlThreadCreator(
       resourceLimits: { stackSizeMb: STACK_MIB },
     });
     // A start takes more time than many statements. Small requests do not wait for it.
-    for (const thread of threadsOfProcess()) {
-      if (!others.has(thread)) setThreadPriority(statementPriority.short, thread);
+    for (const thread of system.threads()) {
+      if (!others.has(thread)) system.setThreadPriority(statementPriority.short, thread);
     }
     worker.once('message', () => {
       worker.on('message', (message: FromSqlThread | number) => {
@@ -67,11 +67,6 @@ export function sqlThreadCreator(
       terminate: () => void worker.terminate(),
     };
   };
-}
-
-/** The numbers that Linux gives them. */
-function threadsOfProcess(): number[] {
-  return readdirSync('/proc/self/task').map(Number);
 }
 
 /** This memory belongs to nobody else: the main thread has copied the values for the job. */

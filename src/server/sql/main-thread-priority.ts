@@ -1,7 +1,7 @@
 import { getPriority } from 'node:os';
 import type { LongWork } from '../../gateway/ports/long-work.ts';
+import { system } from '../../native/system.ts';
 import { wakeSoon } from '../process/prompt-threads.ts';
-import { setThreadPriority } from '../process/thread-priority.ts';
 
 /** Threads with a lower number go first. */
 const raiseBy = 10;
@@ -30,7 +30,7 @@ export class MainThreadPriority implements LongWork {
     this.#present.add(work);
     this.#wasUsed = true;
     if (this.#timer !== undefined || !this.#mayRaise) return;
-    this.#mayRaise = setThreadPriority(this.#usual - raiseBy);
+    this.#mayRaise = system.setThreadPriority(this.#usual - raiseBy);
     if (!this.#mayRaise) return;
     this.#timer = setInterval(() => this.#lower(), keepMs).unref();
   }
@@ -45,6 +45,6 @@ export class MainThreadPriority implements LongWork {
     if (isUsed) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
-    setThreadPriority(this.#usual);
+    system.setThreadPriority(this.#usual);
   }
 }

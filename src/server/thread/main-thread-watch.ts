@@ -1,13 +1,5 @@
-import { readFileSync } from 'node:fs';
 import type { Clock, Timer } from '../../base/clock.ts';
-
-/** How the main thread has spent its time, as the kernel sees it. */
-export interface ThreadActivity {
-  /** Processor time since the thread began. */
-  readonly processorMs: number;
-  /** The thread waits for something. False: it runs, waits for a processor or for the disk, or is stopped. */
-  readonly sleeps: boolean;
-}
+import type { ThreadActivity } from '../../native/operating-system.ts';
 
 /** What a watch works with. */
 export interface MainThreadWatchParts {
@@ -85,16 +77,4 @@ export class MainThreadWatch {
     }
     this.#wait();
   }
-}
-
-/** The kernel's unit for processor time. */
-const tickMs = 10;
-
-/** What the kernel says about the main thread. Its id is that of the process. */
-export function mainThreadActivity(): ThreadActivity {
-  const text = readFileSync(`/proc/self/task/${process.pid}/stat`, 'latin1');
-  // The name of the thread, in parentheses, may hold blanks.
-  const [state, ...fields] = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  const processorMs = (Number(fields[10]) + Number(fields[11])) * tickMs;
-  return { processorMs, sleeps: state === 'S' };
 }

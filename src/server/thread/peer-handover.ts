@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
+import { system } from '../../native/system.ts';
 import { readIntoSlabs } from '../sockets/static-reads.ts';
 
 /**
@@ -45,7 +46,8 @@ export class DescriptorSender {
       token: randomBytes(16).toString('hex'),
     };
     try {
-      this.#listen();
+      if (system.hasAbstractSockets) this.#listen();
+      else this.#confirm(false);
     } catch {
       this.#confirm(false);
     }

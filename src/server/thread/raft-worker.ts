@@ -6,6 +6,7 @@ import { assert } from '../../base/assert.ts';
 import { loadHashing } from '../../base/hashing.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { connectTo } from '../../native/endpoints.ts';
+import { system } from '../../native/system.ts';
 import type { Server } from '../../protocol/log.ts';
 import type { Ticket } from '../../raft/events.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
@@ -23,7 +24,7 @@ import { randomFromSystem } from '../process/raft-random.ts';
 import { watchTurns } from '../process/turn-watch.ts';
 import { findPage } from '../scrub/lost-pages.ts';
 import { LogFeed } from './log-feed.ts';
-import { MainThreadWatch, mainThreadActivity } from './main-thread-watch.ts';
+import { MainThreadWatch } from './main-thread-watch.ts';
 import { awaitingSnapshots, NodeEnd } from './node-end.ts';
 import { PageAnswer } from './page-answer.ts';
 import { DescriptorReceiver } from './peer-handover.ts';
@@ -112,7 +113,7 @@ class RaftWorker {
       leads: () => this.#leads(),
       ask: () => channel.post({ type: 'areYouThere' }),
       answers: () => Atomics.load(answers, 0),
-      activity: mainThreadActivity,
+      activity: () => system.activityOf('main'),
       hangs: () => this.#mainThreadHangs(limitMs),
     });
   }

@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import { system } from '../../native/system.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import { crc } from '../crc.ts';
 import {
@@ -121,7 +122,9 @@ export class CheckpointFile {
   /** Opens the file also after it was renamed or removed, as long as somebody reads it. */
   get openPath(): string {
     const { descriptor } = this.#reading;
-    return descriptor === undefined ? this.#path : `/proc/self/fd/${descriptor}`;
+    return descriptor === undefined
+      ? this.#path
+      : (system.pathOfDescriptor(descriptor) ?? this.#path);
   }
 
   /** The newest checkpoint. */

@@ -1,0 +1,106 @@
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  readSync,
+} from 'node:fs';
+import { readFile, stat } from 'node:fs/promises';
+import { setPriority } from 'node:os';
+import type { OperatingSystem, ThreadActivity, ThreadTimes } from './operating-system.ts';
+
+/** The kernel's unit for processor time. */
+const tickMs = 10;
+
+/** Linux, which answers most questions in /proc. */
+export const linuxSystem: OperatingSystem = {
+  hasAbstractSockets: true,
+  threads: () => readdirSync('/proc/self/task').map(Number),
+  setThreadPriority,
+  activityOf,
+  openThreadTimes,
+  residentBytes: () => process.memoryUsage.rss(),
+  descriptors,
+  descriptorsBelow: (folder) =>
+    descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${folder}/`)),
+  pathOfDescriptor,
+  lockHolder,
+};
+
+function setThreadPriority(priority: number, thread = 0): boolean {
+  try {
+    setPriority(thread, priority);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Reads proc_pid_stat(5). The number of the main thread is that of the process. */
+function activityOf(thread: 'calling' | 'main'): ThreadActivity {
+  const folder = thread === 'main' ? `/proc/self/task/${process.pid}` : '/proc/thread-self';
+  const text = readFileSync(`${folder}/stat`, 'latin1');
+  // The name of the thread, in parentheses, may hold blanks.
+  const [state, ...fields] = text.slice(text.lastIndexOf(')') + 2).split(' ');
+  const processorMs = (Number(fields[10]) + Number(fields[11])) * tickMs;
+  return { processorMs, sleeps: state === 'S' };
+}
+
+/** Reads proc_pid_schedstat(5). Some containers and kernels do not have it. */
+function openThreadTimes(): ReturnType<OperatingSystem['openThreadTimes']> {
+  const text = Buffer.alloc(64);
+  try {
+    // The file stays open, because it is read often.
+    const file = openSync('/proc/thread-self/schedstat', 'r');
+    const read = (): ThreadTimes => {
+      const length = readSync(file, text, 0, text.length, 0);
+      const [ranNs = 0, waitedNs = 0] = text.toString('latin1', 0, length).split(' ').map(Number);
+      return { ranMs: ranNs / 1e6, waitedMs: waitedNs / 1e6 };
+    };
+    return { read, close: () => closeSync(file) };
+  } catch {
+    return undefined;
+  }
+}
+
+function descriptors(): number[] {
+  return readdirSync('/proc/self/fd').map(Number);
+}
+
+function pathOfDescriptor(descriptor: number): string {
+  return `/proc/self/fd/${descriptor}`;
+}
+
+/** The descriptor with which the list of descriptors was read is closed by now. */
+function targetOf(descriptor: number): string {
+  try {
+    return readlinkSync(pathOfDescriptor(descriptor));
+  } catch {
+    return '';
+  }
+}
+
+/** Reads the kernel's list of locks. Processes in other containers are not in that list. */
+async function lockHolder(path: string): Promise<string | undefined> {
+  const file = await stat(path, { bigint: true }).catch(() => undefined);
+  if (file === undefined) return undefined;
+  const wanted = `${deviceText(file.dev)}:${file.ino}`;
+  const locks = await readFile('/proc/locks', 'latin1').catch(() => '');
+  // Lines like "1: FLOCK ADVISORY WRITE 71 fe:00:13 0 EOF".
+  for (const line of locks.split('\n')) {
+    const [, kind, , , process, place] = line.split(/\s+/);
+    if (kind !== 'FLOCK' || place !== wanted) continue;
+    // Without the addon the program `flock` takes the lock for its parent and ends: the kernel still lists its id.
+    return existsSync(`/proc/${process}`) ? `process ${process}` : 'another process';
+  }
+  return undefined;
+}
+
+/** The major and minor number of a device, as /proc/locks prints them. */
+function deviceText(device: bigint): string {
+  const major = ((device >> 8n) & 0xfffn) | ((device >> 32n) & ~0xfffn);
+  const minor = (device & 0xffn) | ((device >> 12n) & ~0xffn);
+  return `${major.toString(16).padStart(2, '0')}:${minor.toString(16).padStart(2, '0')}`;
+}

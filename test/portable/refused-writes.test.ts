@@ -1,0 +1,29 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import t from 'tap';
+import { loadNativeAddon } from '../../src/native/addon.ts';
+import { dqlited } from '../support/command-line.ts';
+import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
+import { freePort, startServer } from '../support/server-process.ts';
+
+const noCompiler = spawnSync('cc', ['--version']).status === 0 ? false : 'cc is not installed';
+const skip = loadNativeAddon().reason ?? noCompiler;
+
+for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
+  t.test(`auto takes node:fs where the kernel answers ${refusal}`, { skip }, async (t) => {
+    const folder = await temporaryDirectory(t);
+    const library = join(folder, 'refusing-kernel.so');
+    const source = join(import.meta.dirname, 'refusing-kernel.c');
+    execFileSync('cc', ['-shared', '-fPIC', `-DREFUSAL=${refusal}`, '-o', library, source]);
+    const directory = join(folder, 'data');
+    const command = daemonCommand({ directory, port: await freePort() });
+
+    const server = await startServer({ ...command, environment: { LD_PRELOAD: library } });
+    t.teardown(() => server.kill());
+
+    const sql = 'CREATE TABLE t AS SELECT 42 AS answer; SELECT answer FROM t';
+    t.match(await dqlited(['sql', '-s', server.address, 'app', sql]), { code: 0, out: /42/ });
+    const { out } = await dqlited(['status', '--data-dir', directory, '--json']);
+    t.match(JSON.parse(out), { disk: 'node', diskReason: /the kernel refuses the writes/ });
+  });
+}
