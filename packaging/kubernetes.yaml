@@ -98,7 +98,9 @@ spec:
             timeoutSeconds: 5
             periodSeconds: 5
           resources:
-            requests: { cpu: 250m, memory: 512Mi }
+            requests: { cpu: 250m, memory: 2Gi }
+            # The server keeps pages in half of this memory. Without a limit it would count on half of the node's.
+            limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
@@ -106,7 +108,10 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/dqlited }
             - { name: tls, mountPath: /var/lib/dqlited-tls, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        # `dqlited backup verify` and `dqlited restore --as` write the databases there.
+        - { name: tmp, emptyDir: {} }
         - name: tls
           secret: { secretName: dqlited-tls, defaultMode: 0440 }
   volumeClaimTemplates:

@@ -37,7 +37,7 @@ tests:
           - exp_labels: { severity: critical, job: db, instance: b }
             exp_annotations:
               summary: The server b does not answer
-              description: It was seen within the last hour. Look at its log, and start it again.
+              description: Look at its log, and start it again.
       - eval_time: 10m
         alertname: DqlitedNoLeader
         exp_alerts:
@@ -45,6 +45,23 @@ tests:
             exp_annotations:
               summary: The cluster db has no leader
               description: Neither reads nor writes are answered. `dqlited status` on each server says why there is no leader.
+  # A server stays down for hours. A target that is no dqlited is down, too.
+  - interval: 1m
+    input_series:
+      - series: up{job="db", instance="a"}
+        values: 1x5 0x200
+      - series: dqlited_build_info{job="db", instance="a"}
+        values: 1x5 stale
+      - series: up{job="web", instance="w"}
+        values: 0x200
+    alert_rule_test:
+      - eval_time: 3h
+        alertname: DqlitedDown
+        exp_alerts:
+          - exp_labels: { severity: critical, job: db, instance: a }
+            exp_annotations:
+              summary: The server a does not answer
+              description: Look at its log, and start it again.
   # The disk answers after a second.
   - interval: 1m
     input_series:

@@ -2,6 +2,12 @@
 groups:
   - name: dqlited
     rules:
+      # The targets that have answered as dqlited. A target stays here as long as Prometheus asks it, however long it is down.
+      - record: instance:dqlited:seen
+        expr: >-
+          group by (job, instance) (up)
+          and on (job, instance) (last_over_time(dqlited_build_info[1h]) or last_over_time(instance:dqlited:seen[1d]))
+
       - alert: DqlitedNoLeader
         expr: max by (job) (dqlited_raft_is_leader) == 0
         for: 30s
@@ -12,13 +18,13 @@ groups:
           description: Neither reads nor writes are answered. `dqlited status` on each server says why there is no leader.
 
       - alert: DqlitedDown
-        expr: up == 0 and on (job, instance) last_over_time(dqlited_build_info[1h])
+        expr: up == 0 and on (job, instance) instance:dqlited:seen
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: The server {{ $labels.instance }} does not answer
-          description: It was seen within the last hour. Look at its log, and start it again.
+          description: Look at its log, and start it again.
 
       - alert: DqlitedNotReady
         expr: dqlited_ready == 0
