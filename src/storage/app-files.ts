@@ -19,6 +19,7 @@ import { NodeDisk, touch } from './node-disk.ts';
  *
  *   founding.json  the name of the cluster, and how it began
  *   only-tls       an empty file: this server has served with TLS, and must not serve without it by mistake
+ *   restored       an empty file: `dqlited restore` has made this directory, whose server needs TLS or --insecure like a new one
  *   renew          an id: the databases of the server with this id are wrong, and its next start gets them from the others
  *
  * info.yaml exists exactly when cluster.yaml exists. go-dqlite writes the ID 0 for members whose id it does not know yet.
@@ -37,6 +38,7 @@ const clusterName = 'cluster.yaml';
 const joinName = 'join';
 const foundingName = 'founding.json';
 const onlyTlsName = 'only-tls';
+const restoredName = 'restored';
 const renewName = 'renew';
 const serverInfoName = 'server-info';
 
@@ -128,6 +130,16 @@ export function hasServedTls(directory: string): Promise<boolean> {
 /** Remembers that this server serves with TLS. */
 export function markTls(directory: string): Promise<void> {
   return touch(join(directory, onlyTlsName));
+}
+
+/** Whether the data in this directory comes from an archive. */
+export function isRestored(directory: string): Promise<boolean> {
+  return exists(join(directory, restoredName));
+}
+
+/** Remembers that the data in this directory comes from an archive. */
+export function markRestored(directory: string): Promise<void> {
+  return touch(join(directory, restoredName));
 }
 
 /** The id of the server whose databases are wrong, as `markWrong` has written it. */

@@ -4,8 +4,10 @@ import { connect } from '../../packages/client/src/database.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { dumpHash } from '../cluster/dump-hash.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
+import { startServer } from '../support/server-process.ts';
+import { ciOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { directoryPlace, hashOfFile, restoredFiles } from './restored.ts';
 
@@ -51,4 +53,33 @@ t.test('a cluster comes back from the archive alone', async (t) => {
   t.teardown(() => restored.close());
   await restored.exec("INSERT INTO t VALUES ('new')");
   t.equal((await restored.query('SELECT count(*) AS n FROM t').all())[0]?.n, 3);
+});
+
+t.test('a restored server serves other machines only with TLS or --insecure', ciOnly, async (t) => {
+  const place = directoryPlace(await temporaryDirectory(t));
+  const old = await daemonFor(t, ['--backup-to', place.to, '--backup-interval', '100']);
+  await dqlited(['sql', '--servers', old.address, 'app', 'CREATE TABLE private (v)']);
+  await until(
+    () =>
+      restoredFiles(t, place).then(
+        (files) => files.has('app'),
+        () => false,
+      ),
+    () => 'the archive has the write',
+  );
+  const directory = join(await temporaryDirectory(t), 'new');
+  const address = ['--address', '10.0.0.1:9001'];
+  t.match(await dqlited(['restore', '--from', place.to, ...address, directory]), {
+    code: 0,
+    err: /--tls-dir/,
+  });
+  const inNamespace = 'ip link set lo up && ip address add 10.0.0.1/32 dev lo && exec "$0" "$@"';
+  const alone = ['--map-root-user', '--net', 'sh', '-c', inNamespace, program];
+  const start = (...flags) => {
+    const args = [...alone, 'start', '--data-dir', directory, ...address, ...flags];
+    const starting = startServer({ command: 'unshare', args, port: 9001, ready: 'ready' });
+    return starting.then((server) => server.kill());
+  };
+  await t.rejects(start(), /without TLS, everybody who reaches/);
+  await t.resolves(start('--insecure'));
 });

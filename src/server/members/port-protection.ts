@@ -1,6 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { isLocal, parseAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
+import { isRestored } from '../../storage/app-files.ts';
 import type { DataDirectory } from '../../storage/directory.ts';
 import { StartFailure } from '../process/start-failure.ts';
 import type { Config } from '../settings/config.ts';
@@ -17,7 +18,7 @@ export interface PortProtectionParts {
   readonly config: Config;
   /** Where this server listens. */
   readonly listen: string;
-  readonly directory: Pick<DataDirectory, 'hasServedTls' | 'markTls'>;
+  readonly directory: Pick<DataDirectory, 'hasServedTls' | 'markTls' | 'path'>;
   /** The server has an empty data directory: it has never served. */
   readonly isNew: boolean;
   readonly logger: Logger;
@@ -41,7 +42,9 @@ export async function protectPort(parts: PortProtectionParts): Promise<PortProte
   if (await isOnlyForThisMachine(listen)) return 'this machine';
   if (config.insecure) return 'nobody checked';
   const danger = `everybody who reaches ${listen} may read and change everything`;
-  if (isNew) throw new StartFailure(`without TLS, ${danger}: ${solutions}`);
+  if (isNew || (await isRestored(directory.path))) {
+    throw new StartFailure(`without TLS, ${danger}: ${solutions}`);
+  }
   if (await directory.hasServedTls()) {
     throw new StartFailure(
       `this server had TLS before, and has no certificate now, so ${danger}: ${solutions}`,

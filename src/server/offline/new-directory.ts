@@ -4,6 +4,7 @@ import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { headOf, headOfDatabase } from '../../protocol/snapshot-content.ts';
 import type { Snapshot } from '../../raft/types.ts';
+import { markRestored } from '../../storage/app-files.ts';
 import { generatedServerId, isFresh, newClusterName } from '../../storage/bootstrap.ts';
 import { DataDirectory } from '../../storage/directory.ts';
 import { NodeDisk } from '../../storage/node-disk.ts';
@@ -27,6 +28,7 @@ export async function fillDataDirectory(
     await mustBeFresh(directory.path);
     const id = generatedServerId(address, process.hrtime.bigint());
     const servers = [{ id, address, role: 'voter' }] as const;
+    await markRestored(directory.path);
     await directory.writeIdentity({ id, address });
     await directory.writeFounding({ cluster: newClusterName(), founders: [] });
     await directory.writeCluster(servers);
