@@ -2,14 +2,16 @@ import { rmSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import type { Restored } from '../archive/restore.ts';
+import { isLocal } from '../base/address.ts';
 import { UsageError } from '../base/errors.ts';
 import type { RestoreRequest } from '../server/offline/restoration.ts';
 import { settings, variableOf } from '../server/settings/options.ts';
 import { type ArchiveOptions, placeOf, withArchive } from './archive-options.ts';
 import { exitCode } from './failure.ts';
 import { importFile, importTimeoutMs } from './import.ts';
+import { parseMoment } from './moment.ts';
 import { type ServersOptions, withServers } from './shared-options.ts';
 import { say, type Terminal } from './terminal.ts';
 
@@ -28,8 +30,8 @@ export function addRestoreCommand(program: Command, terminal: Terminal): void {
     .argument('[path]', 'the SQLite file to write; without --database an empty data directory')
     .option(
       '--at <TIME>',
-      'the moment, like "2026-12-17 14:03" (default: the newest state)',
-      parseMoment,
+      'the moment, like "2026-12-17 14:03" or "10 minutes ago" (default: the newest state)',
+      (text) => parseMoment(text, Date.now()),
     )
     .option('--database <NAME>', 'the database to restore (default: all, for a new server)')
     .option('--as <NAME>', 'load it into the running cluster, as the database NAME')
@@ -97,6 +99,9 @@ async function restoreAll(
   const restored = await endingOnInterrupt(() => restoreToDirectory(request, path, address));
   say(terminal, `wrote ${path}${newestIn(restored)}`);
   say(terminal, `start the server: dqlited start --data-dir ${path} --address ${address}`);
+  if (!isLocal(address)) {
+    say(terminal, 'like a new server it needs certificates (--tls-dir), or --insecure');
+  }
   say(terminal, `others join it with an empty --data-dir and --join ${address}`);
 }
 
@@ -138,14 +143,4 @@ async function endingOnInterrupt<T>(work: () => Promise<T>): Promise<T> {
   } finally {
     process.off('SIGINT', interrupt);
   }
-}
-
-/** A moment in the time zone of this machine, unless the text names another one. */
-function parseMoment(text: string): number {
-  const isDate = /^\d{4}-\d\d-\d\d$/.test(text);
-  const time = Date.parse(isDate ? `${text} 00:00` : text);
-  if (Number.isNaN(time) || !/^\d{4}-\d\d-\d\d/.test(text)) {
-    throw new InvalidArgumentError('It must be like "2026-12-17 14:03" or 2026-12-17T14:03:20.5Z.');
-  }
-  return time;
 }

@@ -1,0 +1,102 @@
+import { InvalidArgumentError } from 'commander';
+import { parseTime } from '../base/quantities.ts';
+
+const minuteMs = 60_000;
+const dayMs = 24 * 60 * minuteMs;
+const longestSpanMs = 36_500 * dayMs;
+
+const namedOffsetsHours: Readonly<Record<string, number>> = {
+  Z: 0,
+  UT: 0,
+  UTC: 0,
+  GMT: 0,
+  EDT: -4,
+  EST: -5,
+  CDT: -5,
+  MDT: -6,
+  MST: -7,
+  PDT: -7,
+  PST: -8,
+};
+
+const dateAndTime =
+  /^(\d{4}-\d\d-\d\d)(?:(?:T| +)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: *([AP]M)\b)?)? *(.*)$/i;
+const examples = 'It must be like "2026-12-17 14:03", 2026-12-17T14:03:20.5Z or "10 minutes ago".';
+
+/**
+ * The moment that a user has written, in milliseconds since 1970. Without a zone it is in that of this machine.
+ * @throws InvalidArgumentError when the text names no moment, or two
+ */
+export function parseMoment(text: string, nowMs: number): number {
+  const ago = /^(.+) ago$/i.exec(text.trim())?.[1];
+  if (ago !== undefined) return nowMs - spanMs(ago);
+  const found = dateAndTime.exec(text.trim());
+  if (found === null) throw new InvalidArgumentError(examples);
+  const [, date, hours = '0', minutes = '00', seconds = '00', fraction = '', half, zone = ''] =
+    found;
+  if (half !== undefined && Number(hours) > 12) throw new InvalidArgumentError(examples);
+  const afternoon = half?.toUpperCase() === 'PM' ? 12 : 0;
+  const hour = half === undefined ? Number(hours) : (Number(hours) % 12) + afternoon;
+  const dayStartMs = Date.parse(`${date}T00:00Z`);
+  if (Number.isNaN(dayStartMs) || !new Date(dayStartMs).toISOString().startsWith(`${date}T`)) {
+    throw new InvalidArgumentError(`There is no day ${date}.`);
+  }
+  const time = `${String(hour).padStart(2, '0')}:${minutes}:${seconds}`;
+  const readingMs = Date.parse(`${date}T${time}.${fraction.padEnd(3, '0').slice(0, 3)}Z`);
+  if (Number.isNaN(readingMs)) throw new InvalidArgumentError(`There is no time ${time}.`);
+  return momentIn(zone.replace(/^\((.*)\)$/, '$1'), readingMs);
+}
+
+/** `10 minutes`, `1h 30m`, `an hour` */
+function spanMs(text: string): number {
+  const ms = parseTime(text.replace(/^an? /i, '1 '));
+  if (ms === undefined || ms > longestSpanMs) throw new InvalidArgumentError(examples);
+  return Math.round(ms);
+}
+
+/** The moment at which the clocks of a zone show a reading. @param readingMs the reading, as if it were in UTC */
+function momentIn(zone: string, readingMs: number): number {
+  const fixedMs = fixedOffsetMs(zone);
+  if (fixedMs !== undefined) return readingMs - fixedMs;
+  const offsetAt = offsetsOf(zone);
+  const offsets = new Set([readingMs - dayMs, readingMs + dayMs].map(offsetAt));
+  const [first, second] = [...offsets].filter((one) => offsetAt(readingMs - one) === one);
+  if (first === undefined) {
+    throw new InvalidArgumentError(
+      'The clocks were put forward over this time: it does not exist.',
+    );
+  }
+  if (second === undefined) return readingMs - first;
+  throw new InvalidArgumentError(
+    `The clocks were put back, and this time exists twice: write ${offsetText(first)} as its zone for the first, or ${offsetText(second)} for the second.`,
+  );
+}
+
+/** `Z`, `UTC`, `+02:00`, `GMT-0500`. Undefined: the text is none of these. */
+function fixedOffsetMs(zone: string): number | undefined {
+  const named = namedOffsetsHours[zone.toUpperCase()];
+  if (named !== undefined) return named * 60 * minuteMs;
+  const found = /^(?:UTC|GMT)?([+-])([01]?\d)(?::?([0-5]\d))?$/i.exec(zone);
+  if (found === null) return undefined;
+  const [, sign, hours, minutes = '0'] = found;
+  return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * minuteMs;
+}
+
+/** The offsets of a zone like `Europe/Berlin` from UTC. An empty name stands for the zone of this machine. */
+function offsetsOf(zone: string): (timeMs: number) => number {
+  if (zone === '') return (timeMs) => 0 - new Date(timeMs).getTimezoneOffset() * minuteMs;
+  try {
+    // Other short names, such as CST and IST, stand for several zones.
+    if (!zone.includes('/')) throw new RangeError(zone);
+    const format = new Intl.DateTimeFormat('en', { timeZone: zone, timeZoneName: 'longOffset' });
+    return (timeMs) => fixedOffsetMs(format.format(timeMs).split(' ').at(-1) ?? '') ?? 0;
+  } catch {
+    throw new InvalidArgumentError(
+      `"${zone}" is no known time zone: write it like Z, +02:00 or Europe/Berlin.`,
+    );
+  }
+}
+
+function offsetText(offsetMs: number): string {
+  return `${offsetMs < 0 ? '-' : '+'}${new Date(Math.abs(offsetMs)).toISOString().slice(11, 16)}`;
+}
