@@ -7,6 +7,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { buildAmazon } from './amazon.mjs';
 import { keepConstants } from './constants.mjs';
 import { buildPrograms } from './programs.mjs';
 
@@ -90,6 +91,7 @@ export async function compile(root, out) {
   const { banner: _, ...options } = files;
   const inputs = results.flatMap(({ metafile }) => Object.keys(metafile.inputs));
   inputs.push(...(await buildPrograms(options, Object.fromEntries(present))));
+  inputs.push(...(await buildAmazon(root, out)));
   writeFileSync(join(out, 'LICENSES'), licenses(root, inputs));
 }
 

@@ -9,6 +9,8 @@ export interface StoredObject {
  * as a whole or not at all.
  */
 export interface ObjectStore {
+  /** The store has refused the condition of a `replace`, which compares first and writes then. */
+  readonly lacksConditions?: boolean;
   /** The names in `folder` that come after the name `after`, in the order of their characters. Names of folders end with `/`. */
   list(folder: string, after?: string): AsyncIterable<string>;
   /** Undefined: there is no such object. */

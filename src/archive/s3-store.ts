@@ -1,10 +1,21 @@
+import { Failure } from '../base/errors.ts';
 import type { ObjectStore, StoredObject } from './object-store.ts';
-import type { S3Requests } from './s3-requests.ts';
+import { type ListPlace, Refusal, type S3Request, type S3Requests } from './s3-requests.ts';
+
+/** How a store takes the ETag in `If-Match`. Ceph and DigitalOcean want it without quotes. Some stores know no conditions. */
+const dialects = ['quoted', 'unquoted', 'none'] as const;
+type Dialect = (typeof dialects)[number];
+
+/** The answers to a condition that does not hold, or that the store does not understand. */
+const conditionStatuses = [404, 409, 412, 501];
 
 /** Keeps the objects in a bucket of S3. */
 export class S3Store implements ObjectStore {
   readonly #requests: S3Requests;
   readonly #prefix: string;
+  /** The dialect that has worked last. */
+  #dialect: Dialect = 'quoted';
+  #listsHaveTokens = true;
 
   /** @param path the beginning of all names in the bucket, without a slash at the end. It may be empty */
   constructor(requests: S3Requests, path: string) {
@@ -12,28 +23,40 @@ export class S3Store implements ObjectStore {
     this.#prefix = path === '' ? '' : `${path}/`;
   }
 
+  get lacksConditions(): boolean {
+    return this.#dialect === 'none';
+  }
+
   async *list(folder: string, after = ''): AsyncGenerator<string> {
     const prefix = this.#prefix + (folder === '' ? '' : `${folder}/`);
-    let next: Record<string, string> = after === '' ? {} : { 'start-after': prefix + after };
+    let last = prefix + after;
+    let place: ListPlace = after === '' ? {} : { StartAfter: last };
+    if (!this.#listsHaveTokens) place = { Marker: last };
     for (;;) {
-      const query = { 'list-type': '2', delimiter: '/', prefix, ...next };
-      const { body } = await this.#requests.send({ method: 'GET', key: '', query });
-      const text = String(body);
-      yield* namesIn(text).filter((name) => name > after);
-      const [, token] = /<NextContinuationToken>([^<]*)/.exec(text) ?? [];
-      if (token === undefined) return;
-      next = { 'continuation-token': withoutEntities(token) };
+      const { isTruncated, keys, token } = await this.#requests.list(prefix, place);
+      for (const key of keys) {
+        if (key <= last || !key.startsWith(prefix)) continue;
+        last = key;
+        yield key.slice(prefix.length);
+      }
+      if (!isTruncated) return;
+      if (token === undefined) this.#listsHaveTokens = false;
+      const next: ListPlace = token === undefined ? { Marker: last } : { ContinuationToken: token };
+      if (JSON.stringify(next) === JSON.stringify(place)) {
+        throw new Failure(`the bucket cuts off the list of ${prefix}, and does not tell the rest`);
+      }
+      place = next;
     }
   }
 
   async get(name: string): Promise<StoredObject | undefined> {
     const key = this.#prefix + name;
-    const { body, headers, status } = await this.#requests.send({ method: 'GET', key }, [404]);
-    return status === 404 ? undefined : { bytes: body, tag: headers.get('etag') ?? '' };
+    const answer = await unlessRefused([404], this.#requests.send({ method: 'GET', key }));
+    return answer && { bytes: answer.body, tag: answer.tag ?? '' };
   }
 
   async put(name: string, bytes: Buffer): Promise<void> {
-    await this.#requests.send({ method: 'PUT', key: this.#prefix + name, body: bytes });
+    await this.#put({ key: this.#prefix + name, body: bytes });
   }
 
   async replace(
@@ -41,43 +64,54 @@ export class S3Store implements ObjectStore {
     bytes: Buffer,
     expected: string | undefined,
   ): Promise<string | undefined> {
-    const request = { method: 'PUT', key: this.#prefix + name, body: bytes } as const;
-    const condition: Record<string, string> =
-      expected === undefined ? { 'if-none-match': '*' } : { 'if-match': expected };
-    const answer = await this.#requests.send({ ...request, headers: condition }, [
-      ...[404, 409, 412, 501],
-    ]);
-    if (answer.status < 300) return answer.headers.get('etag') ?? '';
-    if (answer.status !== 501) return undefined;
-    // This server does not know conditions. Two servers may succeed then, which does no harm: see writer-lease.ts.
-    if ((await this.get(name))?.tag !== expected) return undefined;
-    return (await this.#requests.send(request)).headers.get('etag') ?? '';
+    const object = { key: this.#prefix + name, body: bytes };
+    const isUnchanged = async (): Promise<boolean> => (await this.get(name))?.tag === expected;
+    // A refusal although the object is unchanged means that the store has not understood the condition.
+    const others = dialects.filter((one) => one !== this.#dialect && one !== 'none');
+    for (const dialect of this.#dialect === 'none' ? [] : [this.#dialect, ...others]) {
+      const put = this.#put({ ...object, condition: conditionOf(expected, dialect) });
+      const tag = await unlessRefused(conditionStatuses, put);
+      if (tag !== undefined) {
+        if (expected !== undefined) this.#dialect = dialect;
+        return tag;
+      }
+      if (!(await isUnchanged())) return undefined;
+    }
+    // Two servers may succeed now, which does no harm: see writer-lease.ts.
+    if (this.#dialect === 'none' && !(await isUnchanged())) return undefined;
+    this.#dialect = 'none';
+    return this.#put(object);
   }
 
   async remove(name: string): Promise<void> {
-    await this.#requests.send({ method: 'DELETE', key: this.#prefix + name }, [404]);
+    await unlessRefused([404], this.#requests.send({ method: 'DELETE', key: this.#prefix + name }));
+  }
+
+  async #put(request: Omit<S3Request, 'method'>): Promise<string> {
+    const { tag } = await this.#requests.send({ ...request, method: 'PUT' });
+    if (tag === undefined) throw this.#requests.notABucket();
+    return tag;
   }
 }
 
-/** The last part of each name in a list of S3, in their order. Those of folders end with a slash. */
-function namesIn(list: string): string[] {
-  const objects = [...list.matchAll(/<Key>([^<]*)/g)].map(([, key = '']) => lastPart(key));
-  const folders = [...list.matchAll(/<CommonPrefixes>\s*<Prefix>([^<]*)\/</g)].map(
-    ([, key = '']) => `${lastPart(key)}/`,
-  );
-  return [...objects, ...folders].sort();
+function conditionOf(
+  expected: string | undefined,
+  dialect: Dialect,
+): NonNullable<S3Request['condition']> {
+  if (expected === undefined) return { IfNoneMatch: '*' };
+  return { IfMatch: dialect === 'quoted' ? expected : expected.replaceAll(/^W\/|"/g, '') };
 }
 
-/** Names of an archive have no characters that XML writes in another way. The path before them may have such characters. */
-function lastPart(key: string): string {
-  return key.slice(key.lastIndexOf('/') + 1);
-}
-
-function withoutEntities(text: string): string {
-  const entities: Record<string, string> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
-  return text
-    .replace(/&#(x?)([0-9a-f]+);/gi, (_, hex, code) =>
-      String.fromCodePoint(Number.parseInt(code, hex ? 16 : 10)),
-    )
-    .replace(/&(\w+);/g, (whole, name) => entities[name] ?? whole);
+/** Undefined: the store has answered with one of these statuses, or does not know a header of the request. */
+async function unlessRefused<T>(
+  statuses: readonly number[],
+  request: Promise<T>,
+): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    if (statuses.includes(error.reason === 'NotImplemented' ? 501 : error.status)) return undefined;
+    throw error;
+  }
 }

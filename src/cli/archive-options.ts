@@ -1,45 +1,67 @@
 import { type Command, Option } from 'commander';
 import type { ArchivePlace } from '../archive/place.ts';
 import { backupSettings } from '../server/settings/backup-settings.ts';
-import { type SettingName, variableOf } from '../server/settings/options.ts';
+import { variableOf } from '../server/settings/options.ts';
 import { parsePath, parserOf } from './shared-options.ts';
-import type { Terminal } from './terminal.ts';
+import { say, type Terminal } from './terminal.ts';
 
-/** The options of commands that read an archive. */
-export interface ArchiveOptions {
-  readonly from: string;
-  readonly cluster?: string;
+/** The options that say how to get at an archive. */
+export interface AccessOptions {
   readonly backupKeyFile?: string;
   readonly backupEndpoint?: string;
   readonly backupRegion?: string;
 }
 
-/** Adds the options that say where the archive is. They have the names of the settings of the server. */
+/** The options of commands that read an archive. */
+export interface ArchiveOptions extends AccessOptions {
+  readonly from: string;
+  readonly cluster?: string;
+}
+
+/** A store can be busy for minutes, and a restore that gives up has to begin again. */
+const patienceMs = 600_000;
+
+/** Adds the options that say where the archive is. */
 export function withArchive(command: Command): Command {
-  const { backupEndpoint, backupKeyFile, backupRegion, backupTo } = backupSettings;
-  const option = (flags: string, doc: string, name: SettingName): Option =>
-    new Option(flags, doc).env(variableOf(name));
+  const from = placeOption('--from <DIR|URL>', 'the archive: the value of --backup-to');
+  return withAccess(
+    command
+      .addOption(from.makeOptionMandatory())
+      .option('--cluster <NAME>', 'the cluster, if the archive has several'),
+  );
+}
+
+/** An option for the place of an archive. Its default is the variable of the server. */
+export function placeOption(flags: string, doc: string): Option {
+  return new Option(flags, doc)
+    .env(variableOf('backupTo'))
+    .argParser(parserOf(backupSettings.backupTo.kind));
+}
+
+/** Adds the options of `AccessOptions`. They have the names of the settings of the server. */
+export function withAccess(command: Command): Command {
+  const option = (flags: string, name: keyof AccessOptions): Option =>
+    new Option(flags, backupSettings[name].doc).env(variableOf(name));
   return command
-    .addOption(
-      option('--from <DIR|URL>', 'the archive: the value of --backup-to', 'backupTo')
-        .argParser(parserOf(backupTo.kind))
-        .makeOptionMandatory(),
-    )
-    .option('--cluster <NAME>', 'the cluster, if the archive has several')
-    .addOption(
-      option('--backup-key-file <FILE>', backupKeyFile.doc, 'backupKeyFile').argParser(parsePath),
-    )
-    .addOption(option('--backup-endpoint <URL>', backupEndpoint.doc, 'backupEndpoint'))
-    .addOption(option('--backup-region <REGION>', backupRegion.doc, 'backupRegion'));
+    .addOption(option('--backup-key-file <FILE>', 'backupKeyFile').argParser(parsePath))
+    .addOption(option('--backup-endpoint <URL>', 'backupEndpoint'))
+    .addOption(option('--backup-region <REGION>', 'backupRegion'));
 }
 
 /** @param terminal has the variables that may name the credentials for S3 */
-export function placeOf(options: ArchiveOptions, { environment }: Terminal): ArchivePlace {
+export function placeOf(options: ArchiveOptions, terminal: Terminal): ArchivePlace {
+  let said: string | undefined;
+  const onWait = (problem: string): void => {
+    if (problem !== said)
+      say(terminal, `${problem}; trying again for ${patienceMs / 60_000} minutes`);
+    said = problem;
+  };
   return {
     to: options.from,
     keyFile: options.backupKeyFile,
     endpoint: options.backupEndpoint,
     region: options.backupRegion,
-    environment,
+    environment: terminal.environment,
+    patience: { forMs: patienceMs, onWait },
   };
 }

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { toJson } from '../base/json.ts';
 import type { AppendTimes, DiskReport } from '../server/offline/disk-check.ts';
 import { time } from '../server/settings/setting-kinds.ts';
+import { addCheckBackupCommand } from './check-backup.ts';
 import { parserOf, withJson } from './shared-options.ts';
 import { fieldList, textTable } from './table.ts';
 import { print, type Terminal } from './terminal.ts';
@@ -16,11 +17,12 @@ const MAX_SECONDS = 600;
 /** The longest bar of the histogram, in characters. */
 const BAR_WIDTH = 40;
 
-/** Adds `dqlited check disk DIR`: measures how fast the log can be written there. */
+/** Adds `dqlited check`, with `check disk DIR`, which measures how fast the log can be written there. */
 export function addCheckCommands(program: Command, terminal: Terminal): void {
   const check = program
     .command('check')
-    .description('measure how well this machine suits a server');
+    .description('find out how well a disk suits a server, or a place its archive');
+  addCheckBackupCommand(check, terminal);
   const command = check
     .command('disk')
     .description('measure how fast a server can write its log to a directory')

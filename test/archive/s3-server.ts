@@ -18,7 +18,11 @@ export const versitygw = publishedGoProgram('github.com/versity/versitygw/cmd/ve
 export type Mood = 'works' | 'gone' | 'slow' | 'refusing' | 'full';
 
 const slowMs = 2000;
-const environment = { AWS_ACCESS_KEY_ID: 'user', AWS_SECRET_ACCESS_KEY: 'secret' };
+const environment = {
+  AWS_ACCESS_KEY_ID: 'user',
+  AWS_SECRET_ACCESS_KEY: 'secret',
+  AWS_EC2_METADATA_DISABLED: 'true',
+};
 
 /** A real S3 server with the bucket `bucket`, behind a proxy that makes it fail. */
 export class S3Server {

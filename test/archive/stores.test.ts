@@ -68,7 +68,7 @@ t.test('a bucket keeps objects', { skip: versitygw.missing ?? false }, async (t)
   await t.rejects(elsewhere.get('a'), /there is no bucket none/);
   const stranger = await openPlace({
     ...server.place,
-    environment: { AWS_ACCESS_KEY_ID: 'user', AWS_SECRET_ACCESS_KEY: 'wrong' },
+    environment: { ...server.place.environment, AWS_SECRET_ACCESS_KEY: 'wrong' },
   });
   await t.rejects(stranger.put('a', Buffer.alloc(1)), /403/);
 });

@@ -244,7 +244,9 @@ export const archivePlace: SettingKind<string> = {
   allowed: 'a directory, or s3://BUCKET/PATH',
   type: 'string',
   read(text) {
-    const isPlace = /^s3:\/\/[^/]+/.test(text) || !(text === '' || text.includes('://'));
+    // A mistyped URL must not become a directory on the disk of the server. `./s3:x` is one.
+    const isLikeUrl = text.includes('://') || /^(s3[an]?|gs|https?|file|arn):|^s3\/\//i.test(text);
+    const isPlace = /^s3:\/\/[^/]+/.test(text) || !(text === '' || isLikeUrl);
     return isPlace && !text.includes('\0') ? readPath(text) : { expected: this.allowed };
   },
   print: String,
