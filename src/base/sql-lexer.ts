@@ -28,7 +28,6 @@ const OPEN = codeOf('(');
 const CLOSE = codeOf(')');
 const PLUS = codeOf('+');
 const QUOTE = codeOf("'");
-const SLASH = codeOf('/');
 const STAR = codeOf('*');
 const LOWER_E = codeOf('e');
 const LOWER_X = codeOf('x');
@@ -117,7 +116,7 @@ export class SqlLexer {
   }
 
   /**
-   * For a text that arrives in chunks. Returns a few units that stand for the present token, which is the last of its chunk: a
+   * For a text that arrives in chunks. Returns a few units that stand for the present token, which is the last of its chunk and no closed comment: a
    * lexer that reads them before the next chunk finds the same kind of token, with the same end. So no chunk is read twice.
    */
   stub(): number[] {
@@ -136,8 +135,7 @@ export class SqlLexer {
         if (this.isUnclosed) return [first, LOWER_X, OPEN];
         return last === CLOSE ? [first, LOWER_X, OPEN, CLOSE] : [first, last];
       case 'comment':
-        if (this.isUnclosed) return [...units(start, start + 2), last];
-        return first === DASH ? [DASH, DASH, last] : [SLASH, STAR, STAR, SLASH];
+        return [...units(start, start + 2), last];
       case 'blob':
         return this.isUnclosed ? [first, QUOTE] : [first, QUOTE, QUOTE];
       default:

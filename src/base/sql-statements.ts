@@ -177,6 +177,8 @@ class LineCounter {
 type State =
   'between' | 'statement' | 'explain' | 'create' | 'trigger' | 'trigger-semicolon' | 'trigger-end';
 
+const wordsOfRule = ['EXPLAIN', 'TEMP', 'TEMPORARY', 'TRIGGER', 'END'];
+
 /** The rule of `sqlite3_complete`: a semicolon ends a statement, but a CREATE TRIGGER ends with `; END;`. */
 function stateAfter(state: State, token: SqlLexer): State {
   if (token.kind === 'semicolon') {
@@ -190,8 +192,8 @@ function stateAfter(state: State, token: SqlLexer): State {
       if (token.is('EXPLAIN')) return 'explain';
       return token.is('CREATE') ? 'create' : 'statement';
     case 'explain':
-      if (token.is('QUERY') || token.is('PLAN')) return 'explain';
-      return token.is('CREATE') ? 'create' : 'statement';
+      if (token.is('CREATE')) return 'create';
+      return wordsOfRule.some((word) => token.is(word)) ? 'statement' : 'explain';
     case 'create':
       if (token.is('TEMP') || token.is('TEMPORARY')) return 'create';
       return token.is('TRIGGER') ? 'trigger' : 'statement';

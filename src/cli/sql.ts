@@ -1,16 +1,20 @@
+import { fstatSync } from 'node:fs';
 import type { Command } from 'commander';
 import { Option } from 'commander';
 import { signalOf } from '../../packages/client/src/deadline.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
-import { UsageError } from '../base/errors.ts';
-import { type RowFormat, rowFormats, rowPrinter } from '../formats/row-printers.ts';
-import { Script, scriptFrom, statementsOf } from './script.ts';
-import { type ServersOptions, withServers } from './shared-options.ts';
-import { runShell } from './shell.ts';
-import { runShellCommand } from './shell-commands.ts';
+import { Failure, UsageError } from '../base/errors.ts';
+import { atFirstToken } from '../base/sql-statements.ts';
+import { type RowFormat, rowFormats } from '../formats/row-printers.ts';
+import { choice } from '../server/settings/setting-kinds.ts';
+import { ProgressBar } from './progress.ts';
+import { parserOf, type ServersOptions, withServers } from './shared-options.ts';
+import { runShell } from './sql/shell.ts';
+import { isShellCommand, runShellCommand } from './sql/shell-commands.ts';
+import { ShellOutput } from './sql/shell-output.ts';
+import { ShellSession } from './sql/shell-session.ts';
 import { SqlRunner } from './sql-runner.ts';
-import { isStatement } from './sql-text.ts';
-import { rowsTo, say, type Terminal } from './terminal.ts';
+import { say, type Terminal } from './terminal.ts';
 
 interface SqlOptions extends ServersOptions {
   readonly format: RowFormat;
@@ -28,10 +32,13 @@ export function addSqlCommand(program: Command, terminal: Terminal): void {
     .argument('<database>', 'name of the database; the first write creates it')
     .argument(
       '[statement...]',
-      'SQL in quotes, or a command of the shell like .tables (default: read SQL from stdin)',
+      'SQL or commands of the shell like .tables, each in quotes (default: read both from stdin)',
     )
     .addOption(
-      new Option('--format <FORMAT>', 'how rows are printed').choices(rowFormats).default('table'),
+      new Option('--format <FORMAT>', 'how rows are printed')
+        .choices(rowFormats)
+        .argParser(parserOf(choice(rowFormats)))
+        .default('table'),
     )
     .addHelpText(
       'after',
@@ -40,6 +47,7 @@ Examples:
   dqlited sql app "CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT)"
   dqlited sql app "SELECT * FROM notes" --format json
   dqlited sql app .tables
+  dqlited sql app .dump > app.sql
   dqlited sql -s 10.0.0.1:9001,10.0.0.2:9001 app < schema.sql
   dqlited sql app`,
     );
@@ -47,23 +55,58 @@ Examples:
     async (database: string, words: readonly string[], options: SqlOptions) => {
       checkWords(database, words);
       const runner = new SqlRunner(options.servers, database, options.dial);
+      const output = new ShellOutput(terminal, options.format);
+      const session = new ShellSession(runner, output, options, terminal);
       try {
         await connect(runner, options, terminal);
-        if (words[0]?.startsWith('.')) {
-          const signal = signalOf({ timeoutMs: options.timeout });
-          await runShellCommand(words, { runner, terminal, signal, ...options });
-        } else if (words.length > 0) {
-          await runScript(runner, words, options, terminal);
-        } else if (terminal.in.isTTY === true) {
-          await runShell(runner, { database, ...options }, terminal);
-        } else {
-          await runScript(runner, scriptFrom(terminal), options, terminal);
-        }
+        if (words.length === 0 && terminal.in.isTTY === true) await runShell(session, database);
+        else await runScripts(session, words);
       } finally {
         runner.close();
+        await output.sendTo(undefined);
       }
     },
   );
+}
+
+/** Runs the arguments, or else stdin. @throws Failure when writes are left without a COMMIT */
+async function runScripts(session: ShellSession, words: readonly string[]): Promise<void> {
+  const { runner, terminal } = session;
+  if (words.length === 0) await session.runScript(scriptFrom(terminal));
+  else if (!areScripts(words)) await runShellCommand(words, session);
+  else {
+    for (const script of words) {
+      if (script.includes('\ufffd')) say(terminal, LOST_BYTES);
+      if (!session.hasQuit) await session.runScript([script]);
+    }
+  }
+  if (!runner.inTransaction) return;
+  const isLoss = runner.hasUncommittedWrites;
+  await runner.rollBack();
+  if (isLoss) throw new Failure(MISSING_COMMIT);
+  say(terminal, MISSING_COMMIT);
+}
+
+const MISSING_COMMIT = 'the open transaction is rolled back: COMMIT is missing';
+/** Node.js replaces them before a program sees its arguments. */
+const LOST_BYTES =
+  'warning: the argument has U+FFFD, which stands for bytes that are not UTF-8; a script on stdin keeps its bytes';
+
+/** Whether each argument is SQL or a whole command. Otherwise the arguments are the words of one command, or a mistake. */
+function areScripts(words: readonly string[]): boolean {
+  return words.length === 1 || words.every((word) => isStatement(word) || isShellCommand(word));
+}
+
+const firstWords = new Set(
+  `SELECT WITH VALUES PRAGMA EXPLAIN INSERT UPDATE DELETE REPLACE CREATE DROP ALTER BEGIN COMMIT END ROLLBACK SAVEPOINT RELEASE
+  VACUUM ANALYZE REINDEX ATTACH DETACH`.split(/\s+/),
+);
+
+/** Whether a text is probably a statement and not a name: more SQL follows a keyword. */
+function isStatement(text: string): boolean {
+  const lexer = atFirstToken(text);
+  if (!firstWords.has(lexer.keyword()) || !lexer.nextOfAnyKind()) return false;
+  return lexer.kind === 'blank' ? lexer.next() : lexer.is(';') || lexer.is('(') || lexer.is('*');
 }
 
 /** Explains two frequent mistakes: a missing name of the database, and SQL without quotes. */
@@ -73,7 +116,8 @@ function checkWords(database: string, words: readonly string[]): void {
       `the name of a database comes before the SQL, as in: dqlited sql ${words[0] ?? 'app'} "${database}"`,
     );
   }
-  if (words.length > 1 && !words[0]?.startsWith('.')) {
+  const [first = ''] = words;
+  if (!areScripts(words) && !(first.startsWith('.') && !first.includes(' '))) {
     throw new UsageError(`put the SQL into quotes: dqlited sql ${database} "${words.join(' ')}"`);
   }
 }
@@ -97,20 +141,25 @@ async function connect(
   }
 }
 
-/** Runs the statements of a script while it is being read. Stops at the first error. */
-async function runScript(
-  runner: SqlRunner,
-  text: AsyncIterable<string | Buffer> | Iterable<string>,
-  options: SqlOptions,
-  terminal: Terminal,
-): Promise<void> {
-  const limit = (): AbortSignal | undefined => signalOf({ timeoutMs: options.timeout });
-  const script = new Script({
-    run: async (sql) => {
-      await runner.run(sql, rowPrinter(options.format, rowsTo(terminal)), limit());
-    },
-    runTogether: (sql) => runner.runTogether(sql, limit()),
-  });
-  for await (const statements of statementsOf(text)) await script.run(statements);
-  if (runner.inTransaction) say(terminal, 'the open transaction is rolled back: COMMIT is missing');
+/** The script on stdin. On a terminal, a bar shows how far it has come. */
+async function* scriptFrom(terminal: Terminal): AsyncGenerator<string | Buffer> {
+  const bar = new ProgressBar(terminal, 'SQL');
+  const total = sizeOf(terminal);
+  let done = 0;
+  try {
+    for await (const piece of terminal.in) {
+      yield piece;
+      done += piece.length;
+      bar.show(done, total);
+    }
+  } finally {
+    bar.end();
+  }
+}
+
+/** Undefined: stdin is no file. */
+function sizeOf({ in: input }: Terminal): number | undefined {
+  if (!('fd' in input) || typeof input.fd !== 'number') return undefined;
+  const stat = fstatSync(input.fd);
+  return stat.isFile() ? stat.size : undefined;
 }

@@ -17,7 +17,8 @@ export class CsvPrinter implements RowPrinter {
   }
 
   async begin(columns: readonly string[]): Promise<void> {
-    if (columns.length > 0) await this.row(columns.map((value) => ({ type: 'text', value })));
+    if (columns.length === 0 || this.target.omitsHeader === true) return;
+    await this.row(columns.map((value) => ({ type: 'text', value })));
   }
 
   row(values: readonly Value[]): Promise<void> {

@@ -6,6 +6,8 @@ export interface RowTarget {
   write(text: string): Promise<void>;
   /** Control characters in values would have an effect. */
   readonly isTerminal: boolean;
+  /** Tables and CSV have no line with the names of the columns. */
+  readonly omitsHeader?: boolean;
   /** Makes what is not data less prominent, where that is possible. */
   dim(text: string): string;
 }

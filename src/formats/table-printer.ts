@@ -78,7 +78,8 @@ export class TablePrinter implements RowPrinter {
       isNumber: rows[0]?.[i]?.isNumber === true,
     }));
     const rule = this.#widths.map((width) => '-'.repeat(width));
-    for (const line of [this.#line(header), joined(rule, '  ')]) {
+    const lines = this.#target.omitsHeader === true ? [] : [this.#line(header), joined(rule, '  ')];
+    for (const line of lines) {
       await this.#write(encodedText(line, (piece) => this.#target.dim(piece)));
     }
     for (const row of rows) await this.#write(this.#line(row));

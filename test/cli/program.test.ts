@@ -198,7 +198,7 @@ t.test('with one server', async (t) => {
       const input = 'BEGIN;\nINSERT INTO b\nVALUES (1);\n';
       const ended = await dqlited(['sql', ...servers, 'app'], { input });
 
-      t.match(ended, { code: done, out: '' });
+      t.match(ended, { code: failed, out: '' });
       t.match(ended.err, /rolled back: COMMIT is missing/);
       t.equal((await sql('SELECT count(*) AS n FROM b', '--format', 'csv')).out, 'n\n0\n');
     },

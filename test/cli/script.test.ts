@@ -72,7 +72,7 @@ t.test('the last statement may lack its semicolon, or end with a comment', async
   t.strictSame(await feed('comments', script), { code: 0, err: '' });
   t.match(await ask('comments', 'SELECT x FROM t'), /1/);
   const open = 'BEGIN; INSERT INTO t VALUES(2); INSERT INTO t VALUES(3) -- no end';
-  t.match(await feed('comments', open), { code: 0, err: /COMMIT is missing/ });
+  t.match(await feed('comments', open), { code: 1, err: /COMMIT is missing/ });
 });
 
 t.test('without a transaction each statement is one of its own, as in native SQLite', async (t) => {
@@ -89,5 +89,7 @@ t.test('a C server gets one statement at a time', async (t) => {
   server.fail('DELETE FROM b;', 1);
   const failed = await feed('app', statements.join('\n'), server.address);
   t.match(failed, { code: 1, err: /line 3: failure 1/ });
-  t.strictSame(server.asked, statements.slice(0, 3));
+  t.strictSame(server.asked.slice(0, 3), statements.slice(0, 3));
+  t.equal(server.asked.at(-1), 'ROLLBACK');
+  t.notOk(server.asked.includes('COMMIT;'));
 });

@@ -1,13 +1,6 @@
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import { toJson } from '../../src/base/json.ts';
-import {
-  isOpenAfter,
-  isStatement,
-  mayYieldRows,
-  type Statement,
-  StatementSplitter,
-} from '../../src/cli/sql-text.ts';
 import { rowsTo, type Terminal } from '../../src/cli/terminal.ts';
 import { type RowFormat, rowPrinter } from '../../src/formats/row-printers.ts';
 import type { Value } from '../../src/protocol/values.ts';
@@ -42,103 +35,6 @@ async function printed(
   await printer.end();
   return String(out.read() ?? '');
 }
-
-/** Splits a script that arrives in pieces of `pieceLength` characters. */
-function statementsOf(script: string, pieceLength: number): Statement[] {
-  const splitter = new StatementSplitter();
-  const found: Statement[] = [];
-  for (let at = 0; at < script.length; at += pieceLength) {
-    found.push(...splitter.push(script.slice(at, at + pieceLength)));
-  }
-  return [...found, ...splitter.end()];
-}
-
-t.test('a script is split into statements, whatever the size of its pieces', (t) => {
-  const trigger =
-    'CREATE TRIGGER a AFTER INSERT ON b BEGIN UPDATE c SET d = 1; DELETE FROM e; END;';
-  const cases: [string, string[]][] = [
-    ['SELECT 1', ['SELECT 1']],
-    ['SELECT 1;', ['SELECT 1;']],
-    ['SELECT \';\'; SELECT ";";', ["SELECT ';';", 'SELECT ";";']],
-    ["SELECT 'it''s; fine'; x", ["SELECT 'it''s; fine';", 'x']],
-    ['SELECT [a;b], `c;d`;', ['SELECT [a;b], `c;d`;']],
-    ['-- a; b\nSELECT 1; /* c; */ -- d;', ['SELECT 1;']],
-    ['SELECT 1 - -1, 4 / 2 /* ; **/, 3 -- ;\n;', ['SELECT 1 - -1, 4 / 2 /* ; **/, 3 -- ;\n;']],
-    [';;; SELECT 1 ;;', ['SELECT 1 ;']],
-    ["SELECT 'open; ", ["SELECT 'open;"]],
-    ['SELECT 1; /* open; ', ['SELECT 1;']],
-    ['SELECT constructor; SELECT 2;', ['SELECT constructor;', 'SELECT 2;']],
-    [`${trigger} SELECT 1;`, [trigger, 'SELECT 1;']],
-    [
-      'create temp trigger a after insert on b begin select 1;',
-      ['create temp trigger a after insert on b begin select 1;'],
-    ],
-    ['', []],
-  ];
-  for (const [script, expected] of cases) {
-    for (const pieceLength of [1, 2, 3, 7, 1000]) {
-      const found = statementsOf(script, pieceLength).map(({ sql }) => sql);
-      t.strictSame(found, expected, `${script} in pieces of ${pieceLength}`);
-    }
-  }
-  t.end();
-});
-
-t.test('each statement has the number of its first line', (t) => {
-  const script = "\n-- a\nSELECT\n'\n\n' ; SELECT 2;\n/*\n*/ SELECT\n3";
-  for (const pieceLength of [1, 2, 3, 7, 1000]) {
-    const lines = statementsOf(script, pieceLength).map(({ line }) => line);
-    t.strictSame(lines, [3, 6, 8], `pieces of ${pieceLength}`);
-  }
-  t.end();
-});
-
-t.test('isOpen tells whether a statement or a comment is unfinished', (t) => {
-  const cases: [string, boolean][] = [
-    ['SELECT 1;\n', false],
-    ['SELECT 1\n', true],
-    ['-- SELECT 1\n', false],
-    ['/* SELECT 1;\n', true],
-  ];
-  for (const [line, isOpen] of cases) {
-    const splitter = new StatementSplitter();
-    splitter.push(line);
-    t.equal(splitter.isOpen, isOpen, line);
-  }
-  t.end();
-});
-
-t.test('isStatement distinguishes SQL from the name of a database', (t) => {
-  for (const sql of [
-    'SELECT 1',
-    'select*from a',
-    'PRAGMA user_version;',
-    'insert into a values (1)',
-  ]) {
-    t.ok(isStatement(sql), sql);
-  }
-  for (const name of ['app', 'select', 'my database', 'app.db', 'selected rows']) {
-    t.notOk(isStatement(name), name);
-  }
-  t.end();
-});
-
-t.test('mayYieldRows is false for statements that never return rows', (t) => {
-  t.equal(mayYieldRows('insert into a values (1)'), false);
-  t.equal(mayYieldRows('insert into a values (1) returning id'), true);
-  t.equal(mayYieldRows('WITH a AS (SELECT 1) SELECT * FROM a'), true);
-  t.equal(mayYieldRows('(SELECT 1)'), true);
-  t.end();
-});
-
-t.test('isOpenAfter tells whether a transaction is open after a statement', (t) => {
-  t.equal(isOpenAfter('BEGIN IMMEDIATE', false), true);
-  t.equal(isOpenAfter('INSERT INTO a VALUES (1)', true), true);
-  t.equal(isOpenAfter('ROLLBACK TO b', true), true);
-  t.equal(isOpenAfter('ROLLBACK', true), false);
-  t.equal(isOpenAfter('commit;', true), false);
-  t.end();
-});
 
 t.test(
   'a table aligns numbers to the right and shows NULL, blobs and control characters',

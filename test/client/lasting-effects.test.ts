@@ -1,10 +1,14 @@
 import t from 'tap';
-import { refuseLastingEffects } from '../../packages/client/src/lasting-effects.ts';
+import { effectsOfText } from '../../packages/client/src/effects.ts';
+import {
+  refuseInTransaction,
+  refuseLastingEffects,
+} from '../../packages/client/src/lasting-effects.ts';
 
 /** The message with which a text is refused; "fine" when it is allowed. */
 function reason(sql: string, inTransaction: boolean): string {
   try {
-    refuseLastingEffects(sql, inTransaction);
+    (inTransaction ? refuseInTransaction : refuseLastingEffects)(effectsOfText(sql));
     return 'fine';
   } catch (error) {
     return (error as Error).message;
@@ -43,7 +47,7 @@ t.test('SQL that only begins or only ends a transaction is refused', (t) => {
     'COMMIT; BEGIN': 'COMMIT',
     'SAVEPOINT a; RELEASE a': 'SAVEPOINT',
     'ROLLBACK TO a': 'ROLLBACK',
-    'BEGIN; COMMIT; END': 'END',
+    'BEGIN; COMMIT; END': 'COMMIT',
   };
   for (const [sql, what] of Object.entries(texts)) {
     const wanted = `${what} needs a connection of its own: use transaction() or session()`;
@@ -57,6 +61,8 @@ t.test('settings, temporary tables and attached databases are refused', (t) => {
     'PRAGMA foreign_keys = OFF': 'PRAGMA foreign_keys',
     'PRAGMA main . recursive_triggers(1)': 'PRAGMA recursive_triggers',
     'PRAGMA defer_foreign_keys = ON': 'PRAGMA defer_foreign_keys',
+    'EXPLAIN PRAGMA query_only = 1': 'PRAGMA query_only',
+    "CREATE TABLE 'temp'.a (b)": 'CREATE TEMP',
     'create temp table a (b)': 'CREATE TEMP',
     'CREATE TEMPORARY VIEW a AS SELECT 1': 'CREATE TEMP',
     'CREATE TABLE IF NOT EXISTS temp.a (b)': 'CREATE TEMP',
@@ -75,9 +81,10 @@ t.test('in transaction() savepoints are allowed, and COMMIT and ROLLBACK are ref
   for (const sql of ['SAVEPOINT a; ROLLBACK TO a; RELEASE a', 'PRAGMA defer_foreign_keys = ON']) {
     t.equal(reason(sql, true), 'fine', sql);
   }
+  t.equal(reason('CREATE TEMP TABLE a (b); PRAGMA foreign_keys = on', true), 'fine');
+  t.match(reason('PRAGMA foreign_keys = OFF', true), /use session\(\)/);
   for (const sql of ['COMMIT', 'ROLLBACK; BEGIN', 'SELECT 1; END']) {
     t.match(reason(sql, true), /inside of transaction\(\): return from its function/, sql);
   }
-  t.match(reason('CREATE TEMP TABLE a (b)', true), /use session\(\)/);
   t.end();
 });

@@ -1,10 +1,11 @@
+import { statementsOf } from '../../../src/base/sql-statements.ts';
 import type { Value } from '../../../src/protocol/values.ts';
+import { type Effects, effectsOfText } from './effects.ts';
 import { ClientError } from './errors.ts';
-import { refuseLastingEffects } from './lasting-effects.ts';
+import { refuseInTransaction } from './lasting-effects.ts';
 import { commitOf, type WriteId } from './outcomes.ts';
 import { type BoundSql, bound, placesIn } from './parameters.ts';
 import type { Sql } from './sql.ts';
-import { isSingle } from './statement-starts.ts';
 
 /**
  * One text that runs all statements in a transaction. The server stops at the first error, and never reaches the COMMIT.
@@ -14,15 +15,17 @@ import { isSingle } from './statement-starts.ts';
 export function batchOf(
   statements: readonly (string | Sql)[],
   write: WriteId | undefined,
-): BoundSql {
+): BoundSql & { readonly effects: readonly Effects[] } {
   const texts: string[] = [];
   const all: Value[] = [];
+  const effects: Effects[] = [];
   for (const statement of statements) {
     const { sql, values } = bound(statement);
-    const text = sql.replace(/[;\s]+$/, '');
-    if (!isSingle(text))
+    const [first = '', second] = statementsOf(sql);
+    const text = first.endsWith(';') ? first.slice(0, -1) : first;
+    if (second !== undefined)
       throw new ClientError('misuse', 'write each statement of a batch by itself');
-    refuseLastingEffects(text, true);
+    effects.push(...effectsOfText(text));
     const count = placesIn(text).length;
     if (count !== values.length) {
       const message = `a statement of the batch has ${count} parameters and ${values.length} values`;
@@ -31,10 +34,12 @@ export function batchOf(
     texts.push(text);
     all.push(...values);
   }
+  refuseInTransaction(effects);
   // A statement may end with a comment, so the semicolon needs a line of its own.
   const commit = commitOf(write);
   return {
     sql: ['BEGIN IMMEDIATE', ...texts, commit.sql].join('\n;'),
     values: [...all, ...commit.values],
+    effects,
   };
 }

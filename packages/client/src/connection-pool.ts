@@ -40,7 +40,8 @@ export class ConnectionPool {
   /** Closes all connections to other servers than this one, which leads. */
   closeOthers(leader: string): void {
     for (const connection of [...this.#idle, ...this.#inUse]) {
-      if (connection.address !== leader) connection.giveUp();
+      if (connection.address !== leader)
+        connection.giveUp('it does not answer, and another server leads');
     }
   }
 
@@ -54,11 +55,18 @@ export class ConnectionPool {
     }
   }
 
-  /** Like `acquire`, but the connection is always a new one. */
-  async acquireNew(deadline: Deadline | undefined): Promise<DatabaseConnection> {
+  /**
+   * Like `acquire`, but the connection is always a new one. Close it before `release`.
+   * @param keepsIdle no idle connection is closed to make room, because it has a session that must go on
+   */
+  async acquireNew(
+    deadline: Deadline | undefined,
+    keepsIdle: boolean,
+  ): Promise<DatabaseConnection> {
     for (;;) {
-      // An idle connection would count for the limit.
-      this.#takeIdle()?.close();
+      const idle = this.#takeIdle();
+      if (idle !== undefined && keepsIdle) this.#idle.push(idle);
+      else idle?.close();
       if (this.#hasRoom) return this.#use(await this.#open(deadline));
       await this.#oneReleased(deadline);
     }

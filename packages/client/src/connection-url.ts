@@ -13,7 +13,8 @@ const readers: {
   connections: positive,
   readFrom: (text) => (text === 'leader' || text === 'all' ? text : undefined),
   maxStalenessMs: positive,
-  exactlyOnce: (text) => (text === 'true' || text === 'false' ? text === 'true' : undefined),
+  exactlyOnce: boolean,
+  declaredTypes: boolean,
 };
 
 /**
@@ -46,6 +47,10 @@ export function toOptions(url: string, options: Partial<ConnectOptions>): Connec
     ...given,
     ...options,
   };
+}
+
+function boolean(text: string): boolean | undefined {
+  return text === 'true' || text === 'false' ? text === 'true' : undefined;
 }
 
 function positive(text: string): number | undefined {

@@ -147,7 +147,7 @@ export class Connection {
    */
   expect<K extends Response['kind']>(response: Response, kind: K): ResponseOf<K> {
     if (response.kind === kind) return response as ResponseOf<K>;
-    if (response.kind === 'failure') {
+    if (response.kind === 'failure' || response.kind === 'locatedFailure') {
       const error = ClientError.ofFailure(response.code, response.message);
       // Node.js shows ten lines of a stack. The caller wants to see his own code there.
       Error.captureStackTrace(error, this.expect);
@@ -181,7 +181,7 @@ export class Connection {
         const response = this.#next();
         if (response === undefined) return void this.#receivers.unshift(receiver);
         receiver.resolve(response);
-        if (this.#isShared && response.kind === 'rows' && !response.batch.done) this.close();
+        if (this.#isShared && 'batch' in response && !response.batch.done) this.close();
       } catch (error) {
         receiver.reject(error);
       }

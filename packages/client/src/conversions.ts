@@ -1,8 +1,9 @@
 import { firstZero } from '../../../src/protocol/kinds.ts';
 import type { Value } from '../../../src/protocol/values.ts';
+import { declaredValueOf } from './declared-types.ts';
 import { ClientError } from './errors.ts';
 import type { Result } from './statement.ts';
-import type { ColumnValue, Integers, Parameter } from './values.ts';
+import type { ColumnValue, Parameter, Reading } from './values.ts';
 
 /** Converts a parameter for the protocol. @throws ClientError `misuse` when a statement cannot have this parameter */
 export function toWire(parameter: Parameter): Value {
@@ -31,7 +32,10 @@ export function toWire(parameter: Parameter): Value {
  * Converts a value of the protocol. A server that does not know `openFlag.plainValues` converts values to the declared type of
  * the column: it sends NULL in a BOOLEAN column as 0, and NULL in a DATE column as an empty text.
  */
-export function fromWire(value: Value, integers: Integers): ColumnValue {
+export function fromWire(value: Value, { declaredTypes, integers }: Reading): ColumnValue {
+  // The type `ColumnValue` has no Date and no boolean, because programs without this option would have to check for them.
+  const declared = declaredTypes ? declaredValueOf(value) : undefined;
+  if (declared !== undefined) return declared as unknown as ColumnValue;
   switch (value.type) {
     case 'null':
       return null;
@@ -52,7 +56,7 @@ export function fromWire(value: Value, integers: Integers): ColumnValue {
 /** Converts the answer of a server into a `Result`. */
 export function resultOf(
   result: { readonly lastInsertId: bigint; readonly rowsAffected: bigint },
-  integers: Integers,
+  { integers }: Reading,
 ): Result {
   const { lastInsertId, rowsAffected } = result;
   const exact = BigInt(Number(lastInsertId)) === lastInsertId && integers === 'mixed';

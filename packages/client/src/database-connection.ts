@@ -1,3 +1,5 @@
+import { onlyReads } from '../../../src/base/sql-kinds.ts';
+import type { SqlText } from '../../../src/base/sql-lexer.ts';
 import { nameOfText } from '../../../src/protocol/kinds.ts';
 import { openFlag } from '../../../src/protocol/open-flags.ts';
 import { encodeParameters, maxParametersOfSchema0 } from '../../../src/protocol/parameters.ts';
@@ -7,11 +9,12 @@ import type { Value } from '../../../src/protocol/values.ts';
 import { Writer } from '../../../src/protocol/words.ts';
 import type { Connection } from './connection.ts';
 import { Deadline, type Limit } from './deadline.ts';
+import { withDeclaredTypes } from './declared-types.ts';
 import { observe } from './diagnostics.ts';
 import { ClientError } from './errors.ts';
 import { batchesOf, type FirstRows, type RowBatch, whenEnded } from './first-rows.ts';
+import type { BoundSql } from './parameters.ts';
 import { notExecuted } from './repeating.ts';
-import { onlyReads } from './statement-starts.ts';
 
 /** When the server does not confirm an interrupt in this time, the connection closes. */
 const INTERRUPT_GRACE_MS = 5000;
@@ -20,10 +23,15 @@ const SQLITE_ERROR = 1;
 /** How many compiled statements a connection keeps. */
 const KEPT_STATEMENTS = 64;
 
-/** The connection only reads, and its server may follow. */
-export interface ReadsAnywhere {
-  /** What was written in this time before a query may be missing. */
-  readonly maxStalenessMs: number;
+interface SentSql extends BoundSql {
+  readonly isPrepared: boolean;
+}
+
+export interface OpenOptions {
+  /** The connection only reads, and its server may follow. What was written in `maxStalenessMs` before a query may be missing. */
+  readonly reads?: { readonly maxStalenessMs: number };
+  /** Values of columns that are declared as dates or booleans have these types of the protocol. */
+  readonly declaredTypes?: boolean;
 }
 
 /**
@@ -42,10 +50,11 @@ export class DatabaseConnection {
     connection: Connection,
     database: string,
     signal?: AbortSignal,
-    reads?: ReadsAnywhere,
+    { declaredTypes, reads }: OpenOptions = {},
   ): Promise<DatabaseConnection> {
     const filename = nameOfText(database);
-    const flags = openFlag.plainValues | (reads === undefined ? 0n : openFlag.readsAnywhere);
+    const values = declaredTypes === true ? openFlag.describedRows : openFlag.plainValues;
+    const flags = values | (reads === undefined ? 0n : openFlag.readsAnywhere);
     try {
       await connection.ask({ kind: 'open', filename, flags, vfs: '' }, 'database', signal);
       const { maxStalenessMs = 0 } = reads ?? {};
@@ -83,9 +92,9 @@ export class DatabaseConnection {
     return this.#connection.silentMs;
   }
 
-  /** Closes the connection, because another server leads. Calls that wait for an answer fail as when the network has failed. */
-  giveUp(): void {
-    this.#connection.giveUp('it does not answer, and another server leads');
+  /** Closes the connection. Calls fail as when the network has failed. */
+  giveUp(reason: string): void {
+    this.#connection.giveUp(reason);
   }
 
   /** False when the connection is closed. */
@@ -94,7 +103,7 @@ export class DatabaseConnection {
   }
 
   /** Runs all statements of `sql`. No statement may return rows. */
-  exec(sql: string, values: readonly Value[], limit?: Limit): Promise<ResponseOf<'result'>> {
+  exec(sql: SqlText, values: readonly Value[], limit?: Limit): Promise<ResponseOf<'result'>> {
     return this.#single(sqlRequest('execSql', sql, values), 'result', limit);
   }
 
@@ -115,12 +124,12 @@ export class DatabaseConnection {
   }
 
   /** Runs the only statement of `sql`. The server stops it when the caller leaves the loop over the batches. */
-  query(sql: string, values: readonly Value[], limit?: Limit): AsyncGenerator<RowBatch> {
+  query(sql: SqlText, values: readonly Value[], limit?: Limit): AsyncGenerator<RowBatch> {
     return batchesOf(() => this.read(sql, values, limit));
   }
 
   /** Like `query`, but returns the first rows as soon as they are there. */
-  read(sql: string, values: readonly Value[], limit?: Limit): Promise<FirstRows> {
+  read(sql: SqlText, values: readonly Value[], limit?: Limit): Promise<FirstRows> {
     return this.#firstRows(sqlRequest('querySql', sql, values), sql, limit);
   }
 
@@ -138,6 +147,16 @@ export class DatabaseConnection {
   async readPrepared(sql: string, values: readonly Value[], limit?: Limit): Promise<FirstRows> {
     const statement = this.#kept(sql) ?? (await this.#compile(sql, limit));
     return this.#firstRows(preparedRequest('query', statement, values), sql, limit);
+  }
+
+  /** `exec` or `execPrepared`, as the call asks. */
+  execCall({ isPrepared, sql, values }: SentSql, limit: Limit): Promise<ResponseOf<'result'>> {
+    return isPrepared ? this.execPrepared(sql, values, limit) : this.exec(sql, values, limit);
+  }
+
+  /** `read` or `readPrepared`, as the call asks. */
+  readCall({ isPrepared, sql, values }: SentSql, limit: Limit): Promise<FirstRows> {
+    return isPrepared ? this.readPrepared(sql, values, limit) : this.read(sql, values, limit);
   }
 
   /** The id of a compiled statement. Undefined: it has to be compiled. */
@@ -195,15 +214,18 @@ export class DatabaseConnection {
   }
 
   /** Sends a query, whose answers are batches of rows. */
-  async #firstRows(request: Request, sql: string, limit: Limit): Promise<FirstRows> {
-    const observed = observe(this.address, request, sql);
+  async #firstRows(request: Request, sql: SqlText, limit: Limit): Promise<FirstRows> {
+    const observed = observe(this.address, request, typeof sql === 'string' ? sql : undefined);
     const ended = (error?: unknown): void => {
       this.#busy = false;
       if (error !== undefined) observed?.failed(error);
       observed?.ended();
     };
-    const next = async (): Promise<RowBatch> =>
-      this.#connection.expect(await this.#receive(limit), 'rows').batch;
+    const next = async (): Promise<RowBatch> => {
+      const response = await this.#receive(limit);
+      if (response.kind === 'describedRows') return withDeclaredTypes(response.batch);
+      return this.#connection.expect(response, 'rows').batch;
+    };
     this.#send(request);
     let batch: RowBatch;
     try {
@@ -268,7 +290,7 @@ function hasReachedLimit(error: unknown): boolean {
   return error instanceof ClientError && (error.code === 'timeout' || error.code === 'aborted');
 }
 
-function sqlRequest(kind: 'execSql' | 'querySql', sql: string, values: readonly Value[]): Request {
+function sqlRequest(kind: 'execSql' | 'querySql', sql: SqlText, values: readonly Value[]): Request {
   const schema = values.length > maxParametersOfSchema0 ? 1 : 0;
   const parameters = encodeParameters(values, new Writer());
   return { kind, schema, database: 0n, sql: Buffer.from(sql), parameters };

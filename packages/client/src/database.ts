@@ -3,33 +3,28 @@ import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { batchOf } from './batch.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { toOptions } from './connection-url.ts';
-import type { DatabaseConnection } from './database-connection.ts';
 import { Deadline, earlierOf } from './deadline.ts';
-import { BusyError, SqlError } from './errors.ts';
+import { type Effects, effectsOfText } from './effects.ts';
+import { BusyError, ClientError, SqlError } from './errors.ts';
 import { type FirstRows, type RowBatch, takeBatches, whenEnded } from './first-rows.ts';
-import { refuseLastingEffects } from './lasting-effects.ts';
 import { ServerList } from './leader.ts';
+import { OneSession } from './one-session.ts';
 import { onAnyServer, onLeader } from './open-connection.ts';
 import type { CallOptions, ConnectOptions, DatabaseEvents, TransactionOptions } from './options.ts';
 import { Outcomes, type WriteId } from './outcomes.ts';
 import { type Call, Queries } from './queries.ts';
 import { Readers } from './readers.ts';
-import {
-  isLeaderGone,
-  isRepeatable,
-  notExecuted,
-  partlyExecuted,
-  pauseAfter,
-} from './repeating.ts';
+import { isLeaderGone, isRepeatable, notExecuted, pauseAfter } from './repeating.ts';
 import { ReservedSession } from './reserved-session.ts';
 import type { Row } from './rows.ts';
-import { inTransaction, type Outcome, orInDoubt } from './run-transaction.ts';
+import { inTransaction, type Outcome, orInDoubt, withoutWrites } from './run-transaction.ts';
+import { SeparateCalls } from './separate-calls.ts';
 import { SharedReads } from './shared-reads.ts';
+import type { Loan, Sharing } from './sharing.ts';
 import { SilenceWatch } from './silence-watch.ts';
 import { type Dial, dialWithLogin, dialWithNode } from './socket.ts';
 import type { Sql } from './sql.ts';
 import type { Statement } from './statement.ts';
-import { canJoinTransaction, isSingle, onlyReads, returnsRows } from './statement-starts.ts';
 import { dialWithTls } from './tls.ts';
 import type { Transaction } from './transaction.ts';
 
@@ -38,6 +33,8 @@ const DEFAULT_CONNECTIONS = 4;
 /** SQLite's codes for a full disk, and for a value without a parameter. */
 const SQLITE_FULL = 13;
 const SQLITE_RANGE = 25;
+const OPEN_BY_HAND =
+  'a transaction that BEGIN has begun is open: end it with COMMIT or ROLLBACK first';
 
 /**
  * Connects to the leader of a cluster and opens a database.
@@ -65,6 +62,7 @@ export async function connect(
  */
 export class Database extends Queries {
   readonly #pool: ConnectionPool;
+  readonly #sharing: Sharing;
   readonly #silence: SilenceWatch;
   /** Connections to all servers, for reads. Undefined: the leader answers everything. */
   readonly #readers: Readers | undefined;
@@ -76,7 +74,8 @@ export class Database extends Queries {
   readonly #outcomes: Outcomes | undefined;
 
   constructor(options: ConnectOptions) {
-    super(options.integers ?? 'mixed');
+    super({ integers: options.integers ?? 'mixed', declaredTypes: options.declaredTypes === true });
+    const { declaredTypes } = this.reading;
     const { connections = DEFAULT_CONNECTIONS, database, inProcess } = options;
     const { password = '', tls, user } = options;
     const remote = tls === undefined ? dialWithNode : dialWithTls(dialWithNode, tls);
@@ -84,13 +83,15 @@ export class Database extends Queries {
     const dial = user === undefined ? any : dialWithLogin(any, { user, password });
     const servers = new ServerList(options.servers, dial);
     const newLeader = (address: string) => void this.#events.emit('leader', address);
-    const openConnection = onLeader(servers, database, newLeader);
+    const openConnection = onLeader(servers, database, { declaredTypes }, newLeader);
     this.#pool = new ConnectionPool(openConnection, connections);
+    this.#sharing = connections === 1 ? new OneSession() : new SeparateCalls();
     this.#silence = new SilenceWatch(this.#pool, servers);
     if (options.readFrom !== 'all') this.#sharedReads = new SharedReads(openConnection);
     else {
-      const { maxStalenessMs = 0 } = options;
-      this.#readers = new Readers(onAnyServer(servers, database, { maxStalenessMs }), connections);
+      const reads = { maxStalenessMs: options.maxStalenessMs ?? 0 };
+      const openReader = onAnyServer(servers, database, { declaredTypes, reads });
+      this.#readers = new Readers(openReader, connections);
     }
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     this.#outcomes = options.exactlyOnce === true ? new Outcomes() : undefined;
@@ -121,7 +122,7 @@ export class Database extends Queries {
   }
 
   override prepare<T extends object = Row>(sql: string): Statement<T> {
-    refuseLastingEffects(sql);
+    this.#sharing.accept(effectsOfText(sql), {});
     return super.prepare(sql);
   }
 
@@ -131,9 +132,11 @@ export class Database extends Queries {
    */
   async batch(statements: readonly (string | Sql)[], options: CallOptions = {}): Promise<void> {
     try {
-      await this.#once(options, (connection, deadline, write) => {
-        const { sql, values } = batchOf(statements, write);
-        return orInDoubt(connection, undefined, connection.exec(sql, values, deadline));
+      await this.#once(options, (loan, deadline, write) => {
+        const { connection } = loan;
+        const { effects, sql, values } = batchOf(statements, write);
+        const ran = loan.run(effects, deadline, () => connection.exec(sql, values, deadline));
+        return orInDoubt(connection, undefined, ran);
       });
     } catch (error) {
       if (!(error instanceof SqlError) || error.wire !== SQLITE_RANGE) throw error;
@@ -153,8 +156,9 @@ export class Database extends Queries {
     run: (transaction: Transaction) => Promise<T>,
     options: TransactionOptions = {},
   ): Promise<T> {
-    const begin = options.mode === 'deferred' ? 'BEGIN' : 'BEGIN IMMEDIATE';
-    const { integers } = this;
+    const writes = options.mode !== 'deferred' && options.readOnly !== true;
+    const begin = writes ? 'BEGIN IMMEDIATE' : 'BEGIN';
+    const { reading } = this;
     let hasRun = false;
     const runOnce = (transaction: Transaction): Promise<T> => {
       hasRun = true;
@@ -162,9 +166,11 @@ export class Database extends Queries {
     };
     return this.#once(
       options,
-      (connection, deadline, write) =>
-        inTransaction(connection, runOnce, { begin, deadline, integers, write }),
-      { mayRepeat: () => options.repeat !== false || !hasRun, writes: options.mode !== 'deferred' },
+      (loan, deadline, write) => {
+        const all = () => inTransaction(loan, runOnce, { begin, deadline, reading, write });
+        return options.readOnly === true ? withoutWrites(loan.connection, deadline, all) : all();
+      },
+      { mayRepeat: () => options.repeat !== false || !hasRun, writes },
     );
   }
 
@@ -188,9 +194,12 @@ export class Database extends Queries {
   /** A session for as long as you need it, like the one of `session`. Call its `release` at the end. */
   async reserve(options: CallOptions = {}): Promise<ReservedSession> {
     const whole = Deadline.of(options);
-    const connection = await this.#pool.acquireNew(this.#deadline(options));
+    const connection = await this.#pool.acquireNew(
+      this.#deadline(options),
+      !this.#sharing.areAllAlike,
+    );
     return new ReservedSession(connection, {
-      integers: this.integers,
+      reading: this.reading,
       deadlineOf: (call) => earlierOf(whole, this.#deadline(call)),
       released: () => this.#pool.release(connection),
     });
@@ -214,23 +223,21 @@ export class Database extends Queries {
 
   /** @internal */
   async execute(call: Call): Promise<ResponseOf<'result'>> {
-    const { isPrepared, options, sql, values } = call;
-    if (!isPrepared) refuseLastingEffects(sql);
-    if (this.#outcomes !== undefined && canJoinTransaction(sql)) {
-      return this.transaction((tx) => tx.execute(call), options);
-    }
+    const { options, statements } = call;
+    this.#sharing.accept(statements, options);
+    if (this.#remembersOutcomeOf(call)) return this.transaction((tx) => tx.execute(call), options);
     const deadline = this.#deadline(options);
-    return this.#withConnection(deadline, async (connection) => {
-      if (isPrepared) return connection.execPrepared(sql, values, deadline);
-      try {
-        return await connection.exec(sql, values, deadline);
-      } catch (error) {
-        if (isSingle(sql)) throw error;
-        // If `sql` has begun a transaction and did not reach its COMMIT, this rolls it back.
-        connection.close();
-        throw partlyExecuted(error);
-      }
-    });
+    return this.#withConnection(deadline, async (loan) =>
+      loan.own(
+        await loan.run(statements, deadline, () => loan.connection.execCall(call, deadline)),
+      ),
+    );
+  }
+
+  /** Whether the call needs a transaction of the client, in which the servers remember its outcome. */
+  #remembersOutcomeOf({ statements }: Call): boolean {
+    if (this.#outcomes === undefined || this.#sharing.inTransaction) return false;
+    return statements.every(({ writes }) => writes);
   }
 
   /**
@@ -240,7 +247,7 @@ export class Database extends Queries {
   async #once<T>(
     options: CallOptions,
     run: (
-      connection: DatabaseConnection,
+      loan: Loan,
       deadline: Deadline | undefined,
       write: WriteId | undefined,
     ) => Promise<Outcome<T>>,
@@ -251,9 +258,15 @@ export class Database extends Queries {
     const attempt = async (write?: WriteId): Promise<Outcome<T>> =>
       this.#withConnection(
         deadline,
-        async (connection) => {
-          if (write !== undefined) await outcomes?.prepare(connection, deadline);
-          return run(connection, deadline, write);
+        async (loan) => {
+          if (this.#sharing.inTransaction) throw new ClientError('misuse', OPEN_BY_HAND);
+          if (write !== undefined) await outcomes?.prepare(loan.connection, deadline);
+          loan.setInTransaction(true);
+          try {
+            return await run(loan, deadline, write);
+          } finally {
+            loan.setInTransaction(false);
+          }
         },
         mayRepeat,
       );
@@ -281,7 +294,7 @@ export class Database extends Queries {
   ): Promise<boolean> {
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#withConnection(deadline, (connection) =>
+        return await this.#withConnection(deadline, ({ connection }) =>
           outcomes.wasExecuted(write, connection, deadline),
         );
       } catch (error) {
@@ -295,17 +308,20 @@ export class Database extends Queries {
   /** Calls `use` with a connection. Calls it again while its error says that nothing was executed, and `mayRepeat` agrees. */
   async #withConnection<T>(
     deadline: Deadline | undefined,
-    use: (connection: DatabaseConnection) => Promise<T>,
+    use: (loan: Loan) => Promise<T>,
     mayRepeat = () => true,
   ): Promise<T> {
     for (let attempt = 1; ; attempt++) {
       const connection = await this.#pool.acquire(deadline);
+      let loan: Loan | undefined;
       let failure: unknown;
       try {
-        return await use(connection);
+        loan = await this.#sharing.borrow(connection, deadline);
+        return await use(loan);
       } catch (error) {
         failure = error;
       } finally {
+        loan?.end();
         this.#pool.release(connection, isLeaderGone(failure));
       }
       if (!isRepeatable(failure) || !mayRepeat()) throw failure;
@@ -320,30 +336,35 @@ export class Database extends Queries {
    * @internal
    */
   async read(call: Call): Promise<FirstRows> {
-    const { isPrepared, options, sql, values } = call;
-    if (!isPrepared) refuseLastingEffects(sql);
-    if (this.#outcomes !== undefined && returnsRows(sql) === 'changed') {
+    const { options, sql, statements, values } = call;
+    this.#sharing.accept(statements, options);
+    if (this.#remembersOutcomeOf(call)) {
       return this.transaction(async (tx) => allAtOnce(await tx.read(call)), options);
     }
     const deadline = this.#deadline(options);
-    const shared = this.#sharedReads;
+    const runsAnywhere = this.#sharing.areAllAlike && runsOnAnyConnection(statements);
+    const shared = runsAnywhere ? this.#sharedReads : undefined;
     const isAlone = !this.#pool.isBusy && shared?.isBusy !== true;
     if (!isAlone && shared?.accepts(sql, deadline)) {
       const found = await shared.read(sql, values);
       if (found !== undefined) return found;
     }
-    const readers = this.#readers !== undefined && onlyReads(sql) ? this.#readers : undefined;
+    const readers = runsAnywhere ? this.#readers : undefined;
     for (let attempt = 1; ; attempt++) {
       // Without a pause here the next call finds this one busy.
       const reader = readers && (await readers.acquire(deadline));
       const connection = reader ?? (await this.#pool.acquire(deadline));
       const pool = reader === undefined ? this.#pool : this.#readers;
       const startedAt = performance.now();
-      const release = (failure?: unknown): void => pool?.release(connection, isLeaderGone(failure));
+      let loan: Loan | undefined;
+      const release = (failure?: unknown): void => {
+        loan?.end();
+        pool?.release(connection, isLeaderGone(failure));
+      };
       try {
-        const found = isPrepared
-          ? await connection.readPrepared(sql, values, deadline)
-          : await connection.read(sql, values, deadline);
+        if (reader === undefined) loan = await this.#sharing.borrow(connection, deadline);
+        const send = () => connection.readCall(call, deadline);
+        const found = await (loan?.run(statements, deadline, send) ?? send());
         const tookMs = performance.now() - startedAt;
         if (found.others === undefined) shared?.learn(sql, tookMs);
         return whenEnded(found, release);
@@ -359,6 +380,10 @@ export class Database extends Queries {
   #deadline({ signal, timeoutMs = this.#timeoutMs }: CallOptions): Deadline | undefined {
     return Deadline.of({ signal, timeoutMs });
   }
+}
+
+function runsOnAnyConnection(statements: readonly Effects[]): boolean {
+  return statements.every(({ counters, onlyReads }) => onlyReads && counters.length === 0);
 }
 
 function resultOrError<T>(outcome: Outcome<T>): T {

@@ -46,10 +46,7 @@ export class ClientError extends Error {
     if (new.target === ClientError) return new classes[code](code, message, details);
   }
 
-  /**
-   * The error for a FAILURE of the server.
-   * @internal
-   */
+  /** The error for a FAILURE of the server with this code. */
   static ofFailure(wire: number, message: string): ClientError {
     const code = codeOfFailure(wire);
     const retryable = code === 'notLeader' || code === 'busy';

@@ -61,7 +61,8 @@ export function libsqlClient(database: Database): LibsqlClient {
     },
     execute: (statement, args) =>
       execute(database, typeof statement === 'string' ? [statement, args] : statement),
-    batch: (statements) => database.transaction((tx) => executeAll(tx, statements)),
+    batch: (statements, mode) =>
+      database.transaction((tx) => executeAll(tx, statements), { readOnly: mode === 'read' }),
     // Migrations replace tables, so nobody checks foreign keys meanwhile.
     migrate: (statements) =>
       database.session(async (session) => {
@@ -71,7 +72,7 @@ export function libsqlClient(database: Database): LibsqlClient {
         await session.exec('COMMIT');
         return results;
       }),
-    transaction: (mode) => begin(database, mode === 'read' ? 'deferred' : 'immediate'),
+    transaction: (mode) => begin(database, mode === 'read'),
     executeMultiple: async (sql) => void (await withSqliteErrors(database.exec(sql))),
     sync: async () => undefined,
     reconnect: () => {},
@@ -86,7 +87,7 @@ export function libsqlClient(database: Database): LibsqlClient {
 const rolledBack = new Error('rolled back');
 
 /** Resolves when the transaction has begun. */
-function begin(database: Database, mode: 'immediate' | 'deferred'): Promise<LibsqlTransaction> {
+function begin(database: Database, readOnly: boolean): Promise<LibsqlTransaction> {
   return new Promise((begun, failed) => {
     const ended: Promise<void> = database.transaction(
       async (tx) => {
@@ -96,7 +97,7 @@ function begin(database: Database, mode: 'immediate' | 'deferred'): Promise<Libs
         if (!isCommitted) throw rolledBack;
       },
       // The user has given the queries of the transaction already, and cannot give them again.
-      { mode, repeat: false },
+      { readOnly, repeat: false },
     );
     ended.catch(failed);
   });
@@ -119,8 +120,9 @@ function endedBy(
     },
     execute: (statement) => inTurn(queries, () => execute(queries, statement)),
     batch: (statements) => inTurn(queries, () => executeAll(queries, statements)),
-    executeMultiple: async (sql) => void (await withSqliteErrors(queries.exec(sql))),
-    commit: () => close(true),
+    executeMultiple: async (sql) =>
+      void (await inTurn(queries, () => withSqliteErrors(queries.exec(sql)))),
+    commit: () => inTurn(queries, () => close(true)),
     // Drizzle also calls this after a failed `commit`, and then tells the error of that call.
     rollback: () => close(false).catch(() => {}),
     close: () => end(false),

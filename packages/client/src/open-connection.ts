@@ -1,5 +1,5 @@
 import type { OpenConnection } from './connection-pool.ts';
-import { DatabaseConnection, type ReadsAnywhere } from './database-connection.ts';
+import { DatabaseConnection, type OpenOptions } from './database-connection.ts';
 import { eitherOf } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import { connectToLeader, type ServerList } from './leader.ts';
@@ -12,11 +12,12 @@ const OPEN_MS = 2000;
 export function onLeader(
   servers: ServerList,
   database: string,
+  options: OpenOptions,
   onNew: (address: string) => void,
 ): OpenConnection {
   let leader: string | undefined;
   return async (signal) => {
-    const opened = await openAtLeader(servers, database, signal);
+    const opened = await openAtLeader(servers, database, options, signal);
     if (leader !== opened.address) onNew(opened.address);
     leader = opened.address;
     return opened;
@@ -27,12 +28,13 @@ export function onLeader(
 async function openAtLeader(
   servers: ServerList,
   database: string,
+  options: OpenOptions,
   signal: AbortSignal | undefined,
 ): Promise<DatabaseConnection> {
   for (let attempt = 1; ; attempt++) {
     try {
       const connection = await connectToLeader(servers, signal);
-      return await DatabaseConnection.open(connection, database, signal);
+      return await DatabaseConnection.open(connection, database, signal, options);
     } catch (error) {
       const failure = notExecuted(error);
       if (!(failure instanceof ClientError) || failure.code !== 'notLeader') throw error;
@@ -45,7 +47,7 @@ async function openAtLeader(
 export function onAnyServer(
   servers: ServerList,
   database: string,
-  reads: ReadsAnywhere,
+  options: OpenOptions,
 ): OpenConnection {
   return async (signal) => {
     const { addresses } = servers;
@@ -53,6 +55,6 @@ export function onAnyServer(
     if (address === undefined) throw new ClientError('noLeader', 'no server is known');
     const limit = eitherOf(signal, AbortSignal.timeout(OPEN_MS));
     const connection = await servers.connect(address, limit ?? AbortSignal.timeout(OPEN_MS));
-    return DatabaseConnection.open(connection, database, limit, reads);
+    return DatabaseConnection.open(connection, database, limit, options);
   };
 }

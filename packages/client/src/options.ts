@@ -10,6 +10,11 @@ export interface ConnectOptions {
   readonly database: string;
   /** How queries return integers. Default: `mixed`. */
   readonly integers?: Integers;
+  /**
+   * Queries return a `Date` for columns that are declared DATE, DATETIME or TIMESTAMP, and a boolean for BOOLEAN. Default: false,
+   * values are returned as SQLite has stored them.
+   */
+  readonly declaredTypes?: boolean;
   /** The deadline of every call that has no `timeoutMs` of its own. Default: 30 000. `Infinity`: no deadline. */
   readonly timeoutMs?: number;
   /** Connect with TLS. Without this option connections are in plain text. */
@@ -29,7 +34,10 @@ export interface ConnectOptions {
    * three round trips instead of one. Default: false.
    */
   readonly exactlyOnce?: boolean;
-  /** How many calls can run at the same time, each on its own connection. More calls wait. Default: 4. */
+  /**
+   * How many calls can run at the same time, each on its own connection. More calls wait. Default: 4. With 1 all calls are one
+   * session: a PRAGMA, a temporary table or a BEGIN holds for the calls behind it.
+   */
   readonly connections?: number;
   /**
    * Connects to a server that runs in this process. Undefined: there is none at this endpoint.
@@ -64,6 +72,8 @@ export interface TransactionOptions extends CallOptions {
   readonly mode?: 'immediate' | 'deferred';
   /** `false`: the function of the transaction is called only once. When the leader is lost, the transaction fails. Default: true. */
   readonly repeat?: boolean;
+  /** The transaction takes no lock, and a statement that writes fails. Default: false. */
+  readonly readOnly?: boolean;
 }
 
 /** Limits of one call. */
@@ -72,4 +82,6 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined;
   /** Ends the call when it is aborted. */
   readonly signal?: AbortSignal | undefined;
+  /** Also with `connections: 1`, refuses a statement that would change the session for other calls. */
+  readonly isolated?: boolean;
 }

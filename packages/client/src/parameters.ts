@@ -1,3 +1,4 @@
+import { SqlLexer } from '../../../src/base/sql-lexer.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { toWire } from './conversions.ts';
 import { ClientError } from './errors.ts';
@@ -19,7 +20,7 @@ export function bound(statement: string | Sql, parameters: Parameters = []): Bou
 }
 
 /** The values for the parameters of `sql`, in their order. */
-export function valuesFor(sql: string, parameters: Parameters): Value[] {
+function valuesFor(sql: string, parameters: Parameters): Value[] {
   if (isList(parameters)) return parameters.map(toWire);
   return placesIn(sql).map((name) => {
     const key = name?.slice(1) ?? '';
@@ -30,12 +31,8 @@ export function valuesFor(sql: string, parameters: Parameters): Value[] {
   });
 }
 
-/**
- * What must not be searched for parameters (strings, quoted names, comments, words), or a parameter: `?`, `?3`, `:name`, `@name` or
- * `$name`.
- */
-const tokens =
-  /'(?:[^']|'')*'|"(?:[^"]|"")*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|[a-z_\x80-\uffff][\w$\x80-\uffff]*|\?(\d*)|([:@$][\w$\x80-\uffff]+)/gi;
+/** SQLite refuses a parameter with a higher number. */
+const MAX_PARAMETERS = 250_000;
 
 /**
  * The parameters of a statement. SQLite numbers them: a name that comes again has the same number, and `?` has the next one.
@@ -43,11 +40,19 @@ const tokens =
  */
 export function placesIn(sql: string): (string | undefined)[] {
   const places: (string | undefined)[] = [];
-  for (const [, number, name] of sql.matchAll(tokens)) {
-    if (name !== undefined && !places.includes(name)) places.push(name);
-    if (number === undefined) continue;
-    const last = number === '' ? places.length + 1 : Number(number);
-    while (places.length < last) places.push(undefined);
+  const names = new Set<string>();
+  const lexer = new SqlLexer(sql);
+  while (lexer.next()) {
+    if (lexer.kind !== 'parameter') continue;
+    const text = lexer.text();
+    if (text.startsWith('?')) {
+      const last =
+        text === '?' ? places.length + 1 : Math.min(Number(text.slice(1)), MAX_PARAMETERS);
+      while (places.length < last) places.push(undefined);
+    } else if (!names.has(text)) {
+      names.add(text);
+      places.push(text);
+    }
   }
   return places;
 }

@@ -1,14 +1,14 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { resultOf } from './conversions.ts';
+import { type Effects, effectsOfText } from './effects.ts';
 import { SqlError } from './errors.ts';
 import type { FirstRows } from './first-rows.ts';
 import type { CallOptions } from './options.ts';
-import { type BoundSql, bound, valuesFor } from './parameters.ts';
+import { type BoundSql, bound } from './parameters.ts';
 import { named, type Row, Rows, tableOf } from './rows.ts';
 import type { Sql } from './sql.ts';
 import type { Result, RunResult, Statement } from './statement.ts';
-import { returnsRows } from './statement-starts.ts';
-import type { Integers, Parameters } from './values.ts';
+import type { Parameters, Reading } from './values.ts';
 
 /** How servers refuse a statement of `exec` that returns rows. */
 const ROWS_YIELDED = 'rows yielded';
@@ -22,16 +22,30 @@ export interface Call extends BoundSql {
   /** The server keeps the compiled statement for the next call. */
   readonly isPrepared: boolean;
   readonly options: CallOptions;
+  readonly statements: readonly Effects[];
+}
+
+function callOf({ sql, values }: BoundSql, isPrepared: boolean, options: CallOptions): Call {
+  const statements = effectsOfText(sql);
+  // A server compiles only the first statement of a prepared text.
+  const isCut = isPrepared && statements.length > 1;
+  return {
+    sql,
+    values,
+    isPrepared,
+    options,
+    statements: isCut ? statements.slice(0, 1) : statements,
+  };
 }
 
 /** What runs SQL: a database, a transaction or a session. */
 export abstract class Queries {
   /** @internal */
-  protected readonly integers: Integers;
+  protected readonly reading: Reading;
 
   /** @internal */
-  constructor(integers: Integers) {
-    this.integers = integers;
+  constructor(reading: Reading) {
+    this.reading = reading;
   }
 
   /**
@@ -43,8 +57,8 @@ export abstract class Queries {
     parameters?: Parameters,
     options: CallOptions = {},
   ): Rows<T> {
-    const call = { ...bound(sql, parameters), isPrepared: false, options };
-    return new Rows<T>(() => this.read(call), this.integers);
+    const call = callOf(bound(sql, parameters), false, options);
+    return new Rows<T>(() => this.read(call), this.reading);
   }
 
   /** Runs one or more statements that return no rows. Only an array can have the values for several statements. */
@@ -53,7 +67,7 @@ export abstract class Queries {
     parameters?: Parameters,
     options: CallOptions = {},
   ): Promise<Result> {
-    return this.#exec({ ...bound(sql, parameters), isPrepared: false, options });
+    return this.#exec(callOf(bound(sql, parameters), false, options));
   }
 
   /** Runs any one statement. Returns its rows and the number of changed rows. */
@@ -62,13 +76,13 @@ export abstract class Queries {
     parameters?: Parameters,
     options: CallOptions = {},
   ): Promise<RunResult<T>> {
-    const call = { ...bound(sql, parameters), isPrepared: false, options };
-    const returned = returnsRows(call.sql);
+    const call = callOf(bound(sql, parameters), false, options);
+    const returned = call.statements[0]?.returns ?? 'none';
     if (returned === 'none') {
-      const result = resultOf(await this.execute(call), this.integers);
+      const result = resultOf(await this.execute(call), this.reading);
       return { ...result, rows: [], columns: [], values: [] };
     }
-    const { columns, values } = await tableOf(() => this.read(call), this.integers);
+    const { columns, values } = await tableOf(() => this.read(call), this.reading);
     return {
       columns,
       values,
@@ -84,21 +98,19 @@ export abstract class Queries {
 
   /** A statement that the server compiles only once for each connection. */
   prepare<T extends object = Row>(sql: string): Statement<T> {
-    const callOf = (parameters: Parameters, options: CallOptions): Call => {
-      return { sql, values: valuesFor(sql, parameters), isPrepared: true, options };
-    };
     return {
-      exec: async (parameters = [], options = {}) => this.#exec(callOf(parameters, options)),
+      exec: async (parameters = [], options = {}) =>
+        this.#exec(callOf(bound(sql, parameters), true, options)),
       query: (parameters = [], options = {}) => {
-        const call = callOf(parameters, options);
-        return new Rows<T>(() => this.read(call), this.integers);
+        const call = callOf(bound(sql, parameters), true, options);
+        return new Rows<T>(() => this.read(call), this.reading);
       },
     };
   }
 
   async #exec(call: Call): Promise<Result> {
     try {
-      return resultOf(await this.execute(call), this.integers);
+      return resultOf(await this.execute(call), this.reading);
     } catch (error) {
       throw error instanceof SqlError && error.message.startsWith(ROWS_YIELDED)
         ? new SqlError('refused', RETURNS_ROWS, { wire: error.wire, cause: error })

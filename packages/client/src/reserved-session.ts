@@ -2,14 +2,15 @@ import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import { ClientError } from './errors.ts';
-import type { FirstRows } from './first-rows.ts';
+import { type FirstRows, whenEnded } from './first-rows.ts';
 import type { CallOptions } from './options.ts';
 import { type Call, Queries } from './queries.ts';
-import type { Integers } from './values.ts';
+import { isLeaderGone, partlyExecuted } from './repeating.ts';
+import type { Reading } from './values.ts';
 
 /** What a session gets from the `Database` that it belongs to. */
 interface SessionSettings {
-  readonly integers: Integers;
+  readonly reading: Reading;
   /** The limits of a call with these options that begins now. */
   readonly deadlineOf: (options: CallOptions) => Deadline | undefined;
   /** Gives the closed connection back. */
@@ -28,7 +29,7 @@ export class ReservedSession extends Queries {
 
   /** @internal */
   constructor(connection: DatabaseConnection, settings: SessionSettings) {
-    super(settings.integers);
+    super(settings.reading);
     this.#connection = connection;
     this.#settings = settings;
   }
@@ -51,21 +52,28 @@ export class ReservedSession extends Queries {
 
   /** @internal */
   async execute(call: Call): Promise<ResponseOf<'result'>> {
-    const { isPrepared, options, sql, values } = call;
-    const connection = this.#open;
-    const deadline = this.#settings.deadlineOf(options);
-    return isPrepared
-      ? connection.execPrepared(sql, values, deadline)
-      : connection.exec(sql, values, deadline);
+    try {
+      return await this.#open.execCall(call, this.#settings.deadlineOf(call.options));
+    } catch (error) {
+      this.#failed(error);
+      throw call.statements.length > 1 ? partlyExecuted(error) : error;
+    }
   }
 
   /** @internal */
-  async read({ isPrepared, options, sql, values }: Call): Promise<FirstRows> {
-    const connection = this.#open;
-    const deadline = this.#settings.deadlineOf(options);
-    return isPrepared
-      ? connection.readPrepared(sql, values, deadline)
-      : connection.read(sql, values, deadline);
+  async read(call: Call): Promise<FirstRows> {
+    try {
+      const found = await this.#open.readCall(call, this.#settings.deadlineOf(call.options));
+      return whenEnded(found, (error) => this.#failed(error));
+    } catch (error) {
+      this.#failed(error);
+      throw error;
+    }
+  }
+
+  /** The server may lead again, and would then run later statements without the transaction and the settings. */
+  #failed(error: unknown): void {
+    if (isLeaderGone(error)) this.#connection.giveUp('the session has ended with its leader');
   }
 
   get #open(): DatabaseConnection {

@@ -1,7 +1,7 @@
 import type { Value } from '../../../src/protocol/values.ts';
 import { fromWire } from './conversions.ts';
 import { batchesOf, type FirstRows, takeBatches } from './first-rows.ts';
-import type { ColumnValue, Integers } from './values.ts';
+import type { ColumnValue, Reading } from './values.ts';
 
 /** The values of one row by column name. When two columns have the same name, the row has the last one: see `Rows.values`. */
 export type Row = { [column: string]: ColumnValue };
@@ -12,17 +12,17 @@ export type Row = { [column: string]: ColumnValue };
  */
 export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLike<T[]> {
   readonly #run: () => Promise<FirstRows>;
-  readonly #integers: Integers;
+  readonly #reading: Reading;
 
   /** @internal */
-  constructor(run: () => Promise<FirstRows>, integers: Integers) {
+  constructor(run: () => Promise<FirstRows>, reading: Reading) {
     this.#run = run;
-    this.#integers = integers;
+    this.#reading = reading;
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T> {
     for await (const { columns, rows } of batchesOf(this.#run)) {
-      for (const row of rows) yield objectOf<T>(columns, row, this.#integers);
+      for (const row of rows) yield objectOf<T>(columns, row, this.#reading);
     }
   }
 
@@ -32,13 +32,13 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
     fulfilled?: ((rows: T[]) => A | PromiseLike<A>) | null,
     rejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    return this.all().then(fulfilled, rejected);
+    return this.all().then(withMethods).then(fulfilled, rejected);
   }
 
   /** The rows as arrays of values, in the order of the columns. */
   async *values(): AsyncGenerator<ColumnValue[]> {
     for await (const { rows } of batchesOf(this.#run)) {
-      for (const row of rows) yield valuesOf(row, this.#integers);
+      for (const row of rows) yield valuesOf(row, this.#reading);
     }
   }
 
@@ -46,7 +46,7 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
   async all(): Promise<T[]> {
     const all: T[] = [];
     await takeBatches(this.#run, ({ columns, rows }) => {
-      for (const row of rows) all.push(objectOf<T>(columns, row, this.#integers));
+      for (const row of rows) all.push(objectOf<T>(columns, row, this.#reading));
       return false;
     });
     return all;
@@ -56,7 +56,7 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
   async first(): Promise<T | undefined> {
     let first: T | undefined;
     await takeBatches(this.#run, ({ columns, rows: [row] }) => {
-      if (row !== undefined) first = objectOf<T>(columns, row, this.#integers);
+      if (row !== undefined) first = objectOf<T>(columns, row, this.#reading);
       return row !== undefined;
     });
     return first;
@@ -67,27 +67,45 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
     let first: ColumnValue | undefined;
     await takeBatches(this.#run, ({ rows: [row] }) => {
       const value = row?.[0];
-      if (value !== undefined) first = fromWire(value, this.#integers);
+      if (value !== undefined) first = fromWire(value, this.#reading);
       return row !== undefined;
     });
     return first as V | undefined;
   }
 }
 
+/** Programs call `all` and `first` also on a query that they have awaited, or that an async function has returned. */
+const methodsOfAwaited: PropertyDescriptorMap = {
+  all: {
+    async value(this: readonly unknown[]) {
+      return [...this];
+    },
+  },
+  first: {
+    async value(this: readonly unknown[]) {
+      return this[0];
+    },
+  },
+};
+
+function withMethods<T>(rows: T[]): T[] {
+  return Object.defineProperties(rows, methodsOfAwaited);
+}
+
 function objectOf<T extends object>(
   columns: readonly string[],
   values: readonly Value[],
-  integers: Integers,
+  reading: Reading,
 ): T {
   const row: Row = {};
   for (let i = 0; i < values.length; i++) {
-    row[columns[i] ?? ''] = fromWire(values[i] as Value, integers);
+    setColumn(row, columns[i] ?? '', fromWire(values[i] as Value, reading));
   }
   return row as T;
 }
 
-function valuesOf(row: readonly Value[], integers: Integers): ColumnValue[] {
-  return row.map((value) => fromWire(value, integers));
+function valuesOf(row: readonly Value[], reading: Reading): ColumnValue[] {
+  return row.map((value) => fromWire(value, reading));
 }
 
 /**
@@ -96,13 +114,13 @@ function valuesOf(row: readonly Value[], integers: Integers): ColumnValue[] {
  */
 export async function tableOf(
   read: () => Promise<FirstRows>,
-  integers: Integers,
+  reading: Reading,
 ): Promise<{ columns: readonly string[]; values: ColumnValue[][] }> {
   let columns: readonly string[] = [];
   const values: ColumnValue[][] = [];
   await takeBatches(read, (batch) => {
     columns = batch.columns;
-    for (const row of batch.rows) values.push(valuesOf(row, integers));
+    for (const row of batch.rows) values.push(valuesOf(row, reading));
     return false;
   });
   return { columns, values };
@@ -114,6 +132,12 @@ export async function tableOf(
  */
 export function named(columns: readonly string[], values: readonly ColumnValue[]): Row {
   const row: Row = {};
-  for (const [i, value] of values.entries()) row[columns[i] ?? ''] = value;
+  for (const [i, value] of values.entries()) setColumn(row, columns[i] ?? '', value);
   return row;
+}
+
+function setColumn(row: Row, name: string, value: ColumnValue): void {
+  // An assignment to this name would set the prototype.
+  if (name !== '__proto__') row[name] = value;
+  else Object.defineProperty(row, name, { value, enumerable: true, writable: true });
 }

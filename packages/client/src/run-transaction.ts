@@ -1,18 +1,18 @@
 import type { DatabaseConnection } from './database-connection.ts';
-import { Deadline } from './deadline.ts';
+import type { Deadline } from './deadline.ts';
+import { InterruptedError, SqlError } from './errors.ts';
 import { commitOf, isInDoubt, type WriteId } from './outcomes.ts';
 import { notExecuted } from './repeating.ts';
+import type { Loan } from './sharing.ts';
 import { Transaction } from './transaction.ts';
-import type { Integers } from './values.ts';
-
-/** When the server does not answer ROLLBACK in this time, the connection closes. That rolls back, too. */
-const ROLLBACK_TIMEOUT_MS = 5000;
+import { rollBack } from './transaction-probe.ts';
+import type { Reading } from './values.ts';
 
 /** How `inTransaction` runs a transaction. */
 export interface TransactionSettings {
   /** The statement that begins it. */
   readonly begin: 'BEGIN' | 'BEGIN IMMEDIATE';
-  readonly integers: Integers;
+  readonly reading: Reading;
   readonly deadline: Deadline | undefined;
   /** Undefined: the servers do not remember the outcome. */
   readonly write: WriteId | undefined;
@@ -31,27 +31,57 @@ export type Outcome<T> =
  * may run again
  */
 export async function inTransaction<T>(
-  connection: DatabaseConnection,
+  loan: Loan,
   run: (transaction: Transaction) => Promise<T>,
-  { begin, deadline, integers, write }: TransactionSettings,
+  { begin, deadline, reading, write }: TransactionSettings,
 ): Promise<Outcome<T>> {
+  const { connection } = loan;
   await connection.exec(begin, [], deadline).catch((error: unknown) => {
+    // BEGIN may have run although the call has reached its deadline.
+    if (error instanceof InterruptedError) connection.close();
     throw notExecuted(error);
   });
-  const transaction = new Transaction(connection, integers, deadline);
+  const transaction = new Transaction(loan, reading, deadline);
   let result: T;
   try {
     result = await run(transaction);
+    await transaction.expectOpen();
   } catch (error) {
     const lost = transaction.lostServerIn(error);
     if (lost !== undefined) throw lost;
-    if (connection.usable) await rollBack(connection);
+    await rollBack(connection);
     return { thrown: error };
   } finally {
     transaction.end();
   }
   const commit = commitOf(write);
   return orInDoubt(connection, result, connection.exec(commit.sql, commit.values, deadline));
+}
+
+/** Calls `run` while SQLite refuses every write of the connection. */
+export async function withoutWrites<T>(
+  connection: DatabaseConnection,
+  deadline: Deadline | undefined,
+  run: () => Promise<T>,
+): Promise<T> {
+  let before = 0n;
+  try {
+    for await (const { rows } of connection.query('PRAGMA query_only', [], deadline)) {
+      const value = rows[0]?.[0];
+      if (value?.type === 'integer') before = value.value;
+    }
+    await connection.exec('PRAGMA query_only = 1', [], deadline);
+  } catch (error) {
+    connection.close();
+    throw notExecuted(error);
+  }
+  try {
+    return await run();
+  } finally {
+    await connection
+      .exec(`PRAGMA query_only = ${before}`, [], deadline)
+      .catch(() => connection.close());
+  }
 }
 
 /** Waits for the end of a transaction whose result is known. */
@@ -64,14 +94,10 @@ export async function orInDoubt<T>(
     await commit;
     return { result };
   } catch (error) {
-    // If the transaction is still open, the server rolls it back.
-    connection.close();
+    // The transaction may still be open.
+    if (error instanceof SqlError) await rollBack(connection);
+    else connection.close();
     if (!isInDoubt(error)) throw error;
     return { result, inDoubt: error };
   }
-}
-
-async function rollBack(connection: DatabaseConnection): Promise<void> {
-  const deadline = Deadline.of({ timeoutMs: ROLLBACK_TIMEOUT_MS });
-  await connection.exec('ROLLBACK', [], deadline).catch(() => connection.close());
 }

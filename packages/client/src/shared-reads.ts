@@ -4,7 +4,6 @@ import type { DatabaseConnection } from './database-connection.ts';
 import { Alarm, type Deadline } from './deadline.ts';
 import { SqlError } from './errors.ts';
 import type { FirstRows } from './first-rows.ts';
-import { onlyReads } from './statement-starts.ts';
 
 /** A query is quick when it takes less than this. */
 const QUICK_MS = 10;
@@ -39,9 +38,9 @@ export class SharedReads {
     return this.#underWay > 0;
   }
 
-  /** A query has taken so long in the usual way, and had one batch of rows. */
+  /** A query that only reads has taken so long in the usual way, and had one batch of rows. */
   learn(sql: string, tookMs: number): void {
-    if (tookMs >= QUICK_MS || this.#quick.has(sql) || !onlyReads(sql)) return;
+    if (tookMs >= QUICK_MS || this.#quick.has(sql)) return;
     const [oldest = ''] = this.#quick;
     if (this.#quick.size >= KEPT_TEXTS) this.#quick.delete(oldest);
     this.#quick.add(sql);

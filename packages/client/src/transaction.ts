@@ -1,26 +1,31 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
-import type { DatabaseConnection } from './database-connection.ts';
 import { Deadline, earlierOf } from './deadline.ts';
 import { ClientError } from './errors.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
-import { refuseLastingEffects } from './lasting-effects.ts';
+import { refuseInTransaction } from './lasting-effects.ts';
 import { type Call, Queries } from './queries.ts';
 import { notExecuted } from './repeating.ts';
-import type { Integers } from './values.ts';
+import type { Loan } from './sharing.ts';
+import { isStillOpen } from './transaction-probe.ts';
+import type { Reading } from './values.ts';
 
 /** Runs statements in one transaction, until the function that got the transaction ends. */
 export class Transaction extends Queries {
-  readonly #connection: DatabaseConnection;
+  readonly #loan: Loan;
   readonly #deadline: Deadline | undefined;
   /** The errors of the statements. The function of the transaction may throw other errors. */
   readonly #failures = new Set<unknown>();
+  /** The error of the last statement, which may have ended the transaction. */
+  #unchecked: unknown;
+  /** Rejects when the transaction is gone. Without it, later statements would be committed one by one. */
+  #check: Promise<void> | undefined;
   #savepoints = 0;
   #ended = false;
 
   /** @internal */
-  constructor(connection: DatabaseConnection, integers: Integers, deadline: Deadline | undefined) {
-    super(integers);
-    this.#connection = connection;
+  constructor(loan: Loan, reading: Reading, deadline: Deadline | undefined) {
+    super(reading);
+    this.#loan = loan;
     this.#deadline = deadline;
   }
 
@@ -36,10 +41,12 @@ export class Transaction extends Queries {
       await this.exec(`RELEASE ${name}`);
       return result;
     } catch (error) {
-      // Without the server there is nothing to roll back.
-      if (this.lostServerIn(error) === undefined && this.#connection.usable) {
-        await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
-      }
+      // Without the transaction there is nothing to roll back, and `error` tells more than the error of the attempt.
+      const isOpen = await this.expectOpen().then(
+        () => true,
+        () => false,
+      );
+      if (isOpen) await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
       throw error;
     }
   }
@@ -59,41 +66,72 @@ export class Transaction extends Queries {
     this.#ended = true;
   }
 
+  /**
+   * @throws ClientError when a statement that has failed has ended the transaction
+   * @internal
+   */
+  async expectOpen(): Promise<void> {
+    this.#expectNotEnded();
+    if (this.#unchecked !== undefined) this.#check = this.#checkAfter(this.#unchecked);
+    this.#unchecked = undefined;
+    await this.#check;
+  }
+
   /** @internal */
   async execute(call: Call): Promise<ResponseOf<'result'>> {
-    const { isPrepared, sql, values } = call;
-    const deadline = this.#check(call);
-    try {
-      return isPrepared
-        ? await this.#connection.execPrepared(sql, values, deadline)
-        : await this.#connection.exec(sql, values, deadline);
-    } catch (error) {
-      this.#failures.add(error);
-      throw error;
-    }
+    const loan = this.#loan;
+    return loan.own(await this.#send(call, (deadline) => loan.connection.execCall(call, deadline)));
   }
 
   /** @internal */
   async read(call: Call): Promise<FirstRows> {
-    const { isPrepared, sql, values } = call;
-    const deadline = this.#check(call);
-    const ended = (error?: unknown): void => {
-      if (error !== undefined) this.#failures.add(error);
-    };
+    const { connection } = this.#loan;
+    const found = await this.#send(call, (deadline) => connection.readCall(call, deadline));
+    return whenEnded(found, (error) => this.#failed(error));
+  }
+
+  async #send<T>(call: Call, send: (deadline: Deadline | undefined) => Promise<T>): Promise<T> {
+    if (this.#unchecked !== undefined || this.#check !== undefined) await this.expectOpen();
+    this.#expectNotEnded();
+    refuseInTransaction(call.statements);
+    const deadline = earlierOf(this.#deadline, Deadline.of(call.options));
     try {
-      const found = isPrepared
-        ? await this.#connection.readPrepared(sql, values, deadline)
-        : await this.#connection.read(sql, values, deadline);
-      return whenEnded(found, ended);
+      return await this.#loan.run(call.statements, deadline, () => send(deadline));
     } catch (error) {
-      ended(error);
+      this.#failed(error);
       throw error;
     }
   }
 
-  #check({ options, sql }: Call): Deadline | undefined {
+  #expectNotEnded(): void {
     if (this.#ended) throw new ClientError('misuse', 'the transaction has ended');
-    refuseLastingEffects(sql, true);
-    return earlierOf(this.#deadline, Deadline.of(options));
   }
+
+  #failed(error: unknown): void {
+    if (error === undefined) return;
+    this.#failures.add(error);
+    // The client has not sent a statement that it calls a misuse.
+    if (!(error instanceof ClientError && error.code === 'misuse')) this.#unchecked = error;
+  }
+
+  async #checkAfter(failure: unknown): Promise<void> {
+    const lost = this.lostServerIn(failure);
+    let gone: unknown = lost;
+    try {
+      if (lost === undefined && (await isStillOpen(this.#loan.connection))) return;
+      gone ??= rolledBackBy(failure);
+    } catch (error) {
+      gone = notExecuted(error);
+    }
+    this.#failures.add(gone);
+    throw gone;
+  }
+}
+
+function rolledBackBy(cause: unknown): ClientError {
+  const { message, wire } = cause as ClientError;
+  return new ClientError('refused', `SQLite has rolled back the transaction: ${message}`, {
+    wire,
+    cause,
+  });
 }

@@ -5,7 +5,7 @@
 export type Parameter =
   null | undefined | boolean | number | bigint | string | Date | Uint8Array | ArrayBuffer;
 
-/** A value as SQLite has stored it: NULL, INTEGER, REAL, TEXT or BLOB. The declared type of the column does not matter. */
+/** A value as SQLite has stored it: NULL, INTEGER, REAL, TEXT or BLOB. With the option `declaredTypes`, give `query` the type of your rows. */
 export type ColumnValue = null | number | bigint | string | Uint8Array;
 
 /**
@@ -13,6 +13,15 @@ export type ColumnValue = null | number | bigint | string | Uint8Array;
  * bigint.
  */
 export type Integers = 'mixed' | 'bigint';
+
+/**
+ * How values become those of JavaScript: see the options of `connect` with these names.
+ * @internal
+ */
+export interface Reading {
+  readonly integers: Integers;
+  readonly declaredTypes: boolean;
+}
 
 /** The values of a statement: a list for `?`, or an object for `:name`, `@name` and `$name`. */
 export type Parameters = readonly Parameter[] | { readonly [name: string]: Parameter };

@@ -71,7 +71,7 @@ export class DqliteConnection implements DatabaseConnection {
   async #run<R extends object>(sql: string, values: Parameter[]): Promise<RunResult<R>> {
     if (this.#queries !== this.#database) return this.#runInTurn(sql, values);
     try {
-      return await this.#database.run<R>(sql, values);
+      return await this.#database.run<R>(sql, values, { isolated: true });
     } catch (error) {
       // The statement changes its connection for those that follow, for example a PRAGMA.
       if ((error as { code?: string }).code !== 'misuse') throw error;
@@ -124,7 +124,7 @@ export class DqliteConnection implements DatabaseConnection {
           if (ending === 'rollBack') throw rolledBack;
         },
         // Kysely has given the queries of the transaction already, and cannot give them again.
-        { mode, repeat: false },
+        { mode, readOnly: mode === 'deferred', repeat: false },
       );
       ended.catch(failed);
     });

@@ -10,7 +10,11 @@ export interface RunResult<T extends object> {
 
 /** What runs the queries. */
 export interface Queries {
-  run<T extends object>(sql: string, parameters: readonly Parameter[]): Promise<RunResult<T>>;
+  run<T extends object>(
+    sql: string,
+    parameters: readonly Parameter[],
+    options?: { readonly isolated: boolean },
+  ): Promise<RunResult<T>>;
   query<T extends object>(sql: string, parameters: readonly Parameter[]): AsyncIterable<T>;
 }
 
@@ -23,7 +27,11 @@ export interface Session extends Queries {
 export interface DqliteDatabase extends Queries {
   transaction<T>(
     run: (transaction: Queries) => Promise<T>,
-    options: { readonly mode: 'immediate' | 'deferred'; readonly repeat: boolean },
+    options: {
+      readonly mode: 'immediate' | 'deferred';
+      readonly readOnly: boolean;
+      readonly repeat: boolean;
+    },
   ): Promise<T>;
   reserve(): Promise<Session>;
   close(): void;

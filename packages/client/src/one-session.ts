@@ -1,0 +1,57 @@
+import type { DatabaseConnection } from './database-connection.ts';
+import type { Deadline } from './deadline.ts';
+import { type Effects, effectsOfText } from './effects.ts';
+import { refuseLastingEffects } from './lasting-effects.ts';
+import type { CallOptions } from './options.ts';
+import { SessionState } from './session-state.ts';
+import type { Loan, Sharing } from './sharing.ts';
+
+/** The calls of a `Database` with one connection. They are one session, as on a connection of SQLite, also when the leader changes. */
+export class OneSession implements Sharing {
+  areAllAlike = true;
+  readonly #state = new SessionState();
+
+  get inTransaction(): boolean {
+    return this.#state.inTransaction;
+  }
+
+  accept(statements: readonly Effects[], { isolated }: CallOptions): void {
+    if (isolated === true) refuseLastingEffects(statements);
+    this.#expect(statements);
+  }
+
+  async borrow(connection: DatabaseConnection, deadline: Deadline | undefined): Promise<Loan> {
+    const state = this.#state;
+    await state.moveTo(connection, deadline);
+    let isManaged = false;
+    return {
+      connection,
+      run: async (statements, limit, send) => {
+        if (isManaged) this.#expect(statements);
+        await state.admit(statements, limit);
+        try {
+          const result = await send();
+          state.ran(statements);
+          return result;
+        } catch (error) {
+          if (!isManaged) throw await state.failed(statements, error);
+          // `Transaction` finds out by itself what is left of it, and is repeated as a whole.
+          state.mayHaveRun(statements);
+          throw error;
+        }
+      },
+      setInTransaction: (isOpen) => {
+        isManaged = isOpen;
+        state.ran(effectsOfText(isOpen ? 'BEGIN' : 'END'));
+      },
+      own: (counts) => counts,
+      end: () => {},
+    };
+  }
+
+  #expect(statements: readonly Effects[]): void {
+    if (statements.some((one) => one.control ?? one.setting ?? one.temporary)) {
+      this.areAllAlike = false;
+    }
+  }
+}

@@ -1,0 +1,200 @@
+import type { DatabaseConnection } from './database-connection.ts';
+import type { Limit } from './deadline.ts';
+import type { Counter, Effects } from './effects.ts';
+import { ClientError } from './errors.ts';
+import { isLeaderGone, notExecuted, partlyExecuted } from './repeating.ts';
+import { isStillOpen, rollBack } from './transaction-probe.ts';
+
+/** The open savepoints, the oldest first. A transaction that BEGIN has begun is the first one, and has no name. */
+type Savepoints = readonly (string | undefined)[];
+
+/**
+ * Follows a session that outlives its connections: that of `dqlited sql`, or of a client with one connection. A new connection
+ * gets the settings of the old one. A statement that would miss anything else fails: the open transaction, temporary tables, or the
+ * values of `last_insert_rowid()` and `changes()`.
+ */
+export class SessionState {
+  #connection: DatabaseConnection | undefined;
+  #savepoints: Savepoints = [];
+  #hasWritten = false;
+  /** The open transaction has ended with its connection. Its later statements must not be committed one by one. */
+  #isTransactionLost = false;
+  /** The statements that set the settings, by name, in the order in which they ran. */
+  readonly #settings = new Map<string, string>();
+  /** The connection has something that no other can get. */
+  #isIrreplaceable = false;
+  readonly #setCounters = new Set<Counter>();
+  /** Counters that a lost connection had set, and the present one has not. */
+  readonly #lostCounters = new Set<Counter>();
+
+  get inTransaction(): boolean {
+    return this.#savepoints.length > 0;
+  }
+
+  /** A transaction is open, and has a statement that may have written. */
+  get hasUncommittedWrites(): boolean {
+    return this.inTransaction && this.#hasWritten;
+  }
+
+  /** Whether `admit` has to ask the server about this statement when its turn has come. */
+  missesCounters({ counters }: Effects): boolean {
+    return counters.some((counter) => this.#lostCounters.has(counter));
+  }
+
+  /**
+   * Call this before the session uses a connection. A new one gets the settings.
+   * @throws ClientError once, when the old connection had temporary tables
+   */
+  async moveTo(connection: DatabaseConnection, limit: Limit): Promise<void> {
+    if (connection === this.#connection) return;
+    try {
+      for (const sql of this.#settings.values()) {
+        for await (const _rows of connection.query(sql, [], limit));
+      }
+    } catch (error) {
+      connection.close();
+      throw notExecuted(error);
+    }
+    this.#connection = connection;
+    this.#isTransactionLost = this.inTransaction;
+    for (const counter of this.#setCounters) this.#lostCounters.add(counter);
+    if (!this.#isIrreplaceable) return;
+    this.#isIrreplaceable = false;
+    if (!this.inTransaction) throw lost('its temporary tables or attached databases');
+  }
+
+  /** Call this before statements are sent. @throws ClientError when they would not do what they would have done on the old connection */
+  async admit(statements: readonly Effects[], limit: Limit): Promise<void> {
+    if (this.#isTransactionLost) await this.#endLostTransaction(statements[0], limit);
+    if (this.#lostCounters.size === 0) return;
+    let hasChanged = false;
+    let hasInserted = false;
+    for (const { changesRows, counters, inserts } of statements) {
+      for (const counter of counters.filter((one) => this.#lostCounters.has(one))) {
+        if (counter === 'CHANGES' && hasChanged) continue;
+        if (counter === 'LAST_INSERT_ROWID' && (hasInserted || (await this.#hasRowid(limit))))
+          continue;
+        throw lost(`its ${counter.toLowerCase()}()`);
+      }
+      hasChanged ||= changesRows;
+      hasInserted ||= inserts;
+    }
+  }
+
+  /** Call this with the statements that have succeeded. */
+  ran(statements: readonly Effects[]): void {
+    for (const statement of statements) {
+      const { changesRows, control, inserts, setting, temporary } = statement;
+      // SQLite ignores foreign_keys in a transaction.
+      if (setting !== undefined && !(this.inTransaction && setting.name === 'foreign_keys')) {
+        this.#settings.delete(setting.name);
+        this.#settings.set(setting.name, setting.sql);
+      }
+      if (temporary !== undefined) this.#isIrreplaceable = true;
+      if (inserts) this.#setCounters.add('LAST_INSERT_ROWID');
+      if (changesRows) {
+        this.#setCounters.add('CHANGES').add('TOTAL_CHANGES');
+        this.#lostCounters.delete('CHANGES');
+      }
+      this.#hasWritten ||= !statement.onlyReads && control === undefined && setting === undefined;
+      this.#savepoints = savepointsAfter(this.#savepoints, statement);
+      if (!this.inTransaction && setting === undefined) this.#transactionEnded();
+    }
+  }
+
+  /** Of a request that has failed, the statements before the last may have run. Nobody knows which. */
+  mayHaveRun(statements: readonly Effects[]): void {
+    if (statements.length <= 1) return;
+    this.#isIrreplaceable ||= statements.some((one) => one.setting ?? one.temporary);
+    this.#hasWritten = true;
+  }
+
+  /**
+   * Call this with the statements of a request that has failed. A transaction that the request has begun is rolled back.
+   * @returns the error for the caller. It is `retryable` only if the request may be sent on a new connection
+   */
+  async failed(statements: readonly Effects[], error: unknown): Promise<unknown> {
+    const connection = this.#connection;
+    if (connection === undefined || !(error instanceof ClientError)) return error;
+    this.mayHaveRun(statements);
+    const told = statements.length > 1 ? (partlyExecuted(error) as ClientError) : error;
+    if (isLeaderGone(error) || !connection.usable) {
+      connection.close();
+      if (this.inTransaction) return this.#lostIn(statements, told);
+      return statements.every(endsWithConnection) ? notExecuted(told) : told;
+    }
+    if (!this.inTransaction) {
+      if (statements.length > 1 && statements.some((one) => one.control))
+        await rollBack(connection);
+    } else if (!(await isStillOpen(connection).catch(() => true))) this.#transactionEnded();
+    return told;
+  }
+
+  /** The error for statements of a transaction that have lost their connection. */
+  #lostIn(statements: readonly Effects[], error: ClientError): ClientError {
+    let savepoints = this.#savepoints;
+    const ends = statements.some((statement) => {
+      savepoints = savepointsAfter(savepoints, statement);
+      return savepoints.length === 0;
+    });
+    if (ends) this.#transactionEnded();
+    const isRollback = statements.length === 1 && statements[0]?.control?.action === 'rollback';
+    const mayBeCommitted = ends && !isRollback && error.code !== 'notLeader';
+    return mayBeCommitted ? error : lostTransaction(error);
+  }
+
+  /** Only ROLLBACK and BEGIN succeed, and they end this state. So does a COMMIT, which fails. */
+  async #endLostTransaction(first: Effects | undefined, limit: Limit): Promise<void> {
+    const action = first?.control?.action;
+    const ends = first !== undefined && savepointsAfter(this.#savepoints, first).length === 0;
+    if (ends || action === 'begin') this.#transactionEnded();
+    if (action === 'rollback') {
+      await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
+        throw lostTransaction(error);
+      });
+    } else if (action !== 'begin') throw lostTransaction();
+  }
+
+  #transactionEnded(): void {
+    this.#savepoints = [];
+    this.#hasWritten = false;
+    this.#isTransactionLost = false;
+    this.#settings.delete('defer_foreign_keys');
+  }
+
+  /** An INSERT may have inserted nothing, so only SQLite knows whether the new connection has a rowid of its own. */
+  async #hasRowid(limit: Limit): Promise<boolean> {
+    const query = this.#connection?.query('SELECT last_insert_rowid()', [], limit) ?? [];
+    for await (const { rows } of query) {
+      const value = rows[0]?.[0];
+      if (value?.type === 'integer' && value.value !== 0n) {
+        this.#lostCounters.delete('LAST_INSERT_ROWID');
+      }
+    }
+    return !this.#lostCounters.has('LAST_INSERT_ROWID');
+  }
+}
+
+/** Whether the statement, outside of a transaction, leaves nothing behind when its connection is lost. */
+function endsWithConnection({ control, setting }: Effects): boolean {
+  return setting !== undefined || control?.action === 'begin' || control?.action === 'savepoint';
+}
+
+function savepointsAfter(open: Savepoints, { control }: Effects): Savepoints {
+  if (control === undefined) return open;
+  if (!('name' in control)) return control.action === 'begin' ? [undefined] : [];
+  if (control.action === 'savepoint') return [...open, control.name];
+  const at = open.lastIndexOf(control.name);
+  if (at < 0) return open;
+  return open.slice(0, control.action === 'release' ? at : at + 1);
+}
+
+function lostTransaction(cause?: unknown): ClientError {
+  const message = 'the connection was lost, and the open transaction was rolled back: run it again';
+  return new ClientError('notLeader', message, { retryable: false, cause });
+}
+
+function lost(what: string): ClientError {
+  const message = `the connection was lost with ${what}, and the statement was not executed: run it again with the statements that it depends on`;
+  return new ClientError('notLeader', message, { retryable: false });
+}

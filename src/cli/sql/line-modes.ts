@@ -1,0 +1,99 @@
+/** The modes of `sqlite3` that `--format` does not have. They print a row as soon as it is there. */
+import { escapedLines } from '../../base/terminal-text.ts';
+import { isNull, textOf } from '../../formats/cells.ts';
+import { enclosed, encodedText, joined, type Text, writeText } from '../../formats/long-text.ts';
+import type { RowPrinter, RowTarget } from '../../formats/row-printers.ts';
+import type { Value } from '../../protocol/values.ts';
+import { quotedName } from './sql-names.ts';
+
+interface Query {
+  readonly columns: readonly string[];
+  readonly hasHeader: boolean;
+  readonly insertInto: string;
+}
+
+interface LineFormat {
+  header?(query: Query): Text;
+  row(values: readonly Value[], query: Query, index: number): Text;
+}
+
+const plain = (value: Value): Text => (isNull(value) ? '' : textOf(value));
+
+function literal(value: Value): Text {
+  if (value.type === 'null' || isNull(value)) return 'NULL';
+  if (value.type === 'float' && !Number.isFinite(value.value))
+    return value.value > 0 ? '9e999' : '-9e999';
+  if (typeof value.value !== 'string') return textOf(value);
+  const text = encodedText(value.value, (piece) => piece.replaceAll("'", "''"));
+  return enclosed("'", text, "'");
+}
+
+function separated(separator: string, field: (value: Value) => Text): LineFormat {
+  const row = (values: readonly Value[]): Text => joined(values.map(field), separator);
+  return { header: ({ columns }) => row(columns.map((value) => ({ type: 'text', value }))), row };
+}
+
+function markdownRow(cells: readonly Text[]): Text {
+  const inCell = (piece: string): string => piece.replaceAll('|', '\\|').replace(/\r?\n/g, '<br>');
+  return enclosed(
+    '| ',
+    joined(
+      cells.map((cell) => encodedText(cell, inCell)),
+      ' | ',
+    ),
+    ' |',
+  );
+}
+
+const lineFormats = {
+  list: separated('|', plain),
+  tabs: separated('\t', plain),
+  quote: separated(',', literal),
+  markdown: {
+    header: ({ columns }) =>
+      joined([markdownRow(columns), `|${'---|'.repeat(columns.length)}`], '\n'),
+    row: (values) => markdownRow(values.map(plain)),
+  },
+  line: {
+    row: (values, { columns }, index) => {
+      const width = Math.max(...columns.map(({ length }) => length));
+      const lines = values.map((value, i) =>
+        enclosed(`${columns[i]?.padStart(width)} = `, plain(value), ''),
+      );
+      return enclosed(index === 0 ? '' : '\n', joined(lines, '\n'), '');
+    },
+  },
+  insert: {
+    row: (values, { columns, hasHeader, insertInto }) => {
+      const names = hasHeader ? `(${columns.map(quotedName).join(',')})` : '';
+      const start = `INSERT INTO ${quotedName(insertInto)}${names} VALUES(`;
+      return enclosed(start, joined(values.map(literal), ','), ');');
+    },
+  },
+} as const satisfies Record<string, LineFormat>;
+
+export type LineMode = keyof typeof lineFormats;
+export const lineModes = Object.keys(lineFormats) as readonly LineMode[];
+
+export function isLineMode(name: string): name is LineMode {
+  return Object.hasOwn(lineFormats, name);
+}
+
+export function linePrinter(mode: LineMode, target: RowTarget, insertInto: string): RowPrinter {
+  const format: LineFormat = lineFormats[mode];
+  let query: Query = { columns: [], hasHeader: target.omitsHeader !== true, insertInto };
+  let count = 0;
+  const write = (text: Text): Promise<void> =>
+    writeText(
+      target,
+      enclosed('', target.isTerminal ? encodedText(text, escapedLines) : text, '\n'),
+    );
+  return {
+    begin: async (columns) => {
+      query = { ...query, columns };
+      if (query.hasHeader && columns.length > 0 && format.header) await write(format.header(query));
+    },
+    row: (values) => write(format.row(values, query, count++)),
+    end: async () => {},
+  };
+}

@@ -1,0 +1,89 @@
+import { UsageError } from '../../base/errors.ts';
+import { SqlLexer } from '../../base/sql-lexer.ts';
+import { markedEncoding } from '../../base/text-file.ts';
+
+/** A script while it is being read. */
+export type Chunks = AsyncIterable<string | Buffer> | Iterable<string | Buffer>;
+
+/** Files that people take for scripts, by their first bytes. */
+const otherFiles: readonly (readonly [signature: string, problem: string])[] = [
+  ['SQLite format 3\0', 'is an SQLite file: load it with `dqlited import`'],
+  ['\x1f\x8b', 'is compressed with gzip: pipe it through `gunzip -c`'],
+  ['PK\x03\x04', 'is a ZIP file: unpack it first'],
+];
+
+/** Enough to tell the encodings apart. A program that waits for the answer to its first statement has sent as much. */
+const MIN_START_BYTES = 4;
+const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
+
+/**
+ * The bytes of a script for SQLite. UTF-16 becomes UTF-8, a byte order mark is removed, and lines that end with a carriage return
+ * alone get a line feed. All other bytes stay as they are, as in `sqlite3`.
+ * @throws UsageError when the input is no script
+ */
+export async function* scriptBytes(chunks: Chunks): AsyncGenerator<Buffer> {
+  let convert: Converter | undefined;
+  let start = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
+    if (convert !== undefined) yield convert(bytes, false);
+    else {
+      start = Buffer.concat([start, bytes]);
+      if (start.length < MIN_START_BYTES) continue;
+      convert = converterFor(start);
+      yield convert(start, false);
+    }
+  }
+  yield convert === undefined ? converterFor(start)(start, true) : convert(Buffer.alloc(0), true);
+}
+
+type Converter = (chunk: Buffer, isLast: boolean) => Buffer;
+
+function converterFor(start: Buffer): Converter {
+  for (const [signature, problem] of otherFiles) {
+    const isOther = start.toString('latin1', 0, signature.length) === signature;
+    if (isOther) throw new UsageError(`the script ${problem}`);
+  }
+  const toUtf8 = decoderFor(start);
+  let hasBareReturns: boolean | undefined;
+  return (chunk, isLast) => {
+    let bytes = toUtf8(chunk, isLast);
+    if (hasBareReturns === undefined) {
+      if (bytes.toString('latin1', 0, 3) === '\xef\xbb\xbf') bytes = bytes.subarray(3);
+      hasBareReturns = endsLinesWithReturn(bytes);
+    }
+    if (!hasBareReturns) return bytes;
+    return Buffer.from(bytes.map((byte) => (byte === CARRIAGE_RETURN ? LINE_FEED : byte)));
+  };
+}
+
+function decoderFor(start: Buffer): Converter {
+  const encoding = markedEncoding(start) ?? 'utf-8';
+  if (encoding === 'utf-32') throw new UsageError('the script is in UTF-32: save it as UTF-8');
+  if (encoding === 'utf-8') return (chunk) => chunk;
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  return (chunk, isLast) => {
+    try {
+      return Buffer.from(decoder.decode(chunk, { stream: !isLast }));
+    } catch {
+      throw new UsageError(
+        'the script begins as UTF-16, but is damaged or goes on in another encoding',
+      );
+    }
+  };
+}
+
+/** SQLite ends a comment only at a line feed. In a script without any, the first comment would swallow all statements behind it. */
+function endsLinesWithReturn(start: Buffer): boolean {
+  const withoutLast = start.subarray(0, -1);
+  if (withoutLast.includes(LINE_FEED) || !withoutLast.includes(CARRIAGE_RETURN)) return false;
+  if (start.at(-1) === LINE_FEED && start.indexOf(CARRIAGE_RETURN) === start.length - 2)
+    return false;
+  const lexer = new SqlLexer(withoutLast);
+  while (lexer.nextOfAnyKind()) {
+    const isSpace = lexer.kind === 'blank' || lexer.kind === 'comment';
+    if (isSpace && start.subarray(lexer.start, lexer.end).includes(CARRIAGE_RETURN)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,120 @@
+import { type Effects, effectsOf } from '../../../packages/client/src/effects.ts';
+import { UsageError } from '../../base/errors.ts';
+import { type StatementSpan, StatementSplitter } from '../../base/sql-statements.ts';
+
+/** A statement of a script. */
+export interface Statement {
+  /** The bytes from the first word to the semicolon. The last statement may have no semicolon. */
+  readonly sql: Buffer;
+  readonly effects: Effects;
+  /** The number of the line where the statement begins. The first line has the number 1. */
+  readonly line: number;
+}
+
+/** A line that begins with a dot, between two statements. */
+export interface CommandLine {
+  readonly command: string;
+  readonly line: number;
+}
+
+export type ScriptItem = Statement | CommandLine;
+
+/** A longer statement probably lacks a closing quote, and the rest of the script would be kept in memory for it. */
+const MAX_STATEMENT_BYTES = 256 * 1024 ** 2;
+
+const LINE_FEED = 0x0a;
+const DOT = 0x2e;
+/** As in `sqlite3`, a line that begins with this character is a comment. */
+const NUMBER_SIGN = 0x23;
+const SPACE = 0x20;
+const TAB = 0x09;
+
+/** Divides a script into statements and commands while it arrives. Only the unfinished statement is kept in memory. */
+export class ScriptReader {
+  readonly #splitter = new StatementSplitter();
+  /** The chunks that have the unfinished statement, and the position of the first among all that the splitter has got. */
+  #kept: Buffer[] = [];
+  #keptFrom = 0;
+  #length = 0;
+  /** The present line has only blanks so far. */
+  #isAtLineStart = true;
+  /** The pieces of a command whose line has not ended. */
+  #command: Buffer[] | undefined;
+
+  /** Whether the text so far ends inside of a statement or a comment. */
+  get isOpen(): boolean {
+    return this.#splitter.isOpen;
+  }
+
+  /** Returns the items that end in this chunk. @throws UsageError when a statement is too long */
+  push(chunk: Buffer): ScriptItem[] {
+    const items: ScriptItem[] = [];
+    let taken = 0;
+    for (let at = 0; at < chunk.length; ) {
+      if (this.#isAtLineStart) {
+        while (chunk[at] === SPACE || chunk[at] === TAB) at++;
+        if (at === chunk.length) break;
+        this.#isAtLineStart = false;
+        if (chunk[at] === DOT || chunk[at] === NUMBER_SIGN) {
+          this.#pushSql(chunk.subarray(taken, at), items);
+          taken = at;
+          if (!this.isOpen) this.#command = [];
+        }
+      }
+      const lineFeed = chunk.indexOf(LINE_FEED, at);
+      const end = lineFeed < 0 ? chunk.length : lineFeed;
+      if (this.#command !== undefined) {
+        this.#command.push(chunk.subarray(at, end));
+        // The splitter gets the line feed, because it counts the lines.
+        taken = end;
+        if (lineFeed >= 0) this.#endCommand(items);
+      }
+      this.#isAtLineStart = lineFeed >= 0;
+      at = end + 1;
+    }
+    this.#pushSql(chunk.subarray(taken), items);
+    return items;
+  }
+
+  /** Call this at the end of the script. Returns the last item if it has no semicolon or line feed. */
+  end(): ScriptItem[] {
+    const items: ScriptItem[] = [];
+    this.#endCommand(items);
+    for (const span of this.#splitter.end()) items.push(this.#statementAt(span));
+    return items;
+  }
+
+  #endCommand(items: ScriptItem[]): void {
+    const command = Buffer.concat(this.#command ?? [])
+      .toString()
+      .trim();
+    if (command.startsWith('.')) items.push({ command, line: this.#splitter.open.line });
+    this.#command = undefined;
+  }
+
+  #pushSql(bytes: Buffer, items: ScriptItem[]): void {
+    this.#kept.push(bytes);
+    this.#length += bytes.length;
+    for (const span of this.#splitter.push(bytes)) items.push(this.#statementAt(span));
+    const { line, start } = this.#splitter.open;
+    for (
+      let [first] = this.#kept;
+      first && this.#keptFrom + first.length <= start;
+      [first] = this.#kept
+    ) {
+      this.#keptFrom += first.length;
+      this.#kept.shift();
+    }
+    if (this.#length - start <= MAX_STATEMENT_BYTES) return;
+    throw new UsageError(
+      `the statement on line ${line} is longer than ${MAX_STATEMENT_BYTES} bytes: does it lack a closing quote?`,
+    );
+  }
+
+  #statementAt({ end, line, start }: StatementSpan): Statement {
+    if (this.#kept.length > 1) this.#kept = [Buffer.concat(this.#kept)];
+    const [bytes = Buffer.alloc(0)] = this.#kept;
+    const sql = bytes.subarray(start - this.#keptFrom, end - this.#keptFrom);
+    return { sql, effects: effectsOf(sql), line };
+  }
+}

@@ -1,0 +1,155 @@
+import { isUtf8 } from 'node:buffer';
+import { ClientError } from '../../../packages/client/src/errors.ts';
+import { isExpected, UsageError } from '../../base/errors.ts';
+import { say } from '../terminal.ts';
+import { type Chunks, scriptBytes } from './script-encoding.ts';
+import { type ScriptItem, ScriptReader, type Statement } from './script-reader.ts';
+import { runShellCommand } from './shell-commands.ts';
+import type { ShellSession } from './shell-session.ts';
+
+/** A request has a text of this length at most, or one statement. */
+const MAX_REQUEST_BYTES = 256 * 1024;
+const SQLITE_CONSTRAINT_FOREIGNKEY = 787;
+
+/**
+ * Runs a script: an argument, stdin, a file of `.read`, or a line of the shell. It stops at the first error, and a transaction that it has
+ * begun is rolled back then. Statements that have arrived together, and return no rows, go to the server in one request: one request for
+ * each would take far longer than SQLite needs for them.
+ */
+export class Script {
+  readonly #session: ShellSession;
+  /** The file for messages. Undefined: the script has no name. */
+  readonly #file: string | undefined;
+  /** The open transaction was begun before this script. */
+  #isInOuterTransaction: boolean;
+  #hasToldOfEncoding = false;
+
+  constructor(session: ShellSession, file?: string) {
+    this.#session = session;
+    this.#file = file;
+    this.#isInOuterTransaction = session.runner.inTransaction;
+  }
+
+  /** Runs the script while it is being read. @throws the first error, whose message names its line */
+  async read(chunks: Chunks): Promise<void> {
+    await this.#orRollBack(async () => {
+      const reader = new ScriptReader();
+      for await (const chunk of scriptBytes(chunks)) {
+        await this.#runAll(reader.push(chunk));
+        if (this.#session.hasQuit) return;
+      }
+      await this.#runAll(reader.end());
+    });
+  }
+
+  /** The same for items that are read already. */
+  run(items: readonly ScriptItem[]): Promise<void> {
+    return this.#orRollBack(() => this.#runAll(items));
+  }
+
+  async #orRollBack(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+    } catch (error) {
+      const { runner } = this.#session;
+      if (runner.inTransaction && !this.#isInOuterTransaction) await runner.rollBack();
+      throw error;
+    }
+  }
+
+  async #runAll(items: readonly ScriptItem[]): Promise<void> {
+    let held: Statement[] = [];
+    let bytes = 0;
+    for (const item of items) {
+      const mayWait = 'sql' in item && this.#mayGoWithOthers(item);
+      if (!mayWait || bytes + item.sql.length > MAX_REQUEST_BYTES) {
+        await this.#runTogether(held);
+        held = [];
+        bytes = 0;
+      }
+      if ('sql' in item) this.#checkEncoding(item);
+      if (mayWait) {
+        held.push(item);
+        bytes += item.sql.length;
+      } else await this.#runOne(item);
+      if (this.#session.hasQuit) return;
+    }
+    await this.#runTogether(held);
+  }
+
+  #mayGoWithOthers({ effects }: Statement): boolean {
+    const isPlain = effects.returns === 'none' && effects.control === undefined;
+    return isPlain && !this.#session.hasTimer;
+  }
+
+  #checkEncoding({ line, sql }: Statement): void {
+    if (sql.includes(0)) {
+      const problem = 'the statement has a zero byte: the script is no text, or partly in UTF-16';
+      throw this.#located(new UsageError(problem), line, line);
+    }
+    if (this.#hasToldOfEncoding || isUtf8(sql)) return;
+    this.#hasToldOfEncoding = true;
+    say(
+      this.#session.terminal,
+      `warning: ${this.#placeOf(line, line)} has bytes that are not UTF-8, and they are stored as they are. If the script has another encoding, convert it, for example with \`iconv -f windows-1252 -t utf-8\``,
+    );
+  }
+
+  async #runTogether(statements: readonly Statement[]): Promise<void> {
+    for (let at = 0; at < statements.length; ) {
+      const count =
+        at + 1 < statements.length ? await this.#runSome(statements.slice(at)) : undefined;
+      if (count === undefined) await this.#runOne(statements[at] as Statement);
+      at += count ?? 1;
+    }
+  }
+
+  /** Returns how many statements have run. Undefined: the server can only run one at a time. */
+  async #runSome(statements: readonly Statement[]): Promise<number | undefined> {
+    const session = this.#session;
+    const progress = await session.runner.runTogether(statements, session.limit());
+    if (progress?.error === undefined) return progress?.count;
+    const { count, error } = progress;
+    // The client cannot know how many of these statements are in the database.
+    const isInDoubt = error instanceof ClientError && error.code === 'leadershipLost';
+    const [from, to] = isInDoubt ? [0, -1] : [count, count];
+    throw this.#located(error, statements.at(from)?.line ?? 1, statements.at(to)?.line ?? 1);
+  }
+
+  async #runOne(item: ScriptItem): Promise<void> {
+    try {
+      if ('sql' in item) await this.#session.run(item);
+      else await runShellCommand(item.command, this.#session);
+    } catch (error) {
+      throw this.#located(error, item.line, item.line);
+    } finally {
+      this.#isInOuterTransaction &&= this.#session.runner.inTransaction;
+    }
+  }
+
+  /** Says which lines an error is about. */
+  #located(error: unknown, from: number, to: number): unknown {
+    if (!isExpected(error)) return error;
+    if (error instanceof ClientError) error.message += hintOfForeignKeys(error, to > 1);
+    if (to > 1 || this.#file !== undefined) {
+      error.message = `${this.#placeOf(from, to)}: ${error.message}`;
+    }
+    return error;
+  }
+
+  #placeOf(from: number, to: number): string {
+    const lines = from === to ? `line ${to}` : `lines ${from} to ${to}`;
+    return this.#file === undefined ? lines : `${this.#file}, ${lines}`;
+  }
+}
+
+const ORDER_OF_DUMPS =
+  'a dump that fills a table before the one that it refers to needs "PRAGMA foreign_keys=OFF;" as its first line';
+
+/** Foreign keys are on in a server, and off in `sqlite3`. So a dump with its tables in alphabetical order loads only there. */
+function hintOfForeignKeys({ message, wire }: ClientError, isScript: boolean): string {
+  if (message.includes('foreign_keys')) return '';
+  // SQLite names the schema of a missing table when a foreign key or a trigger refers to it.
+  if (message.startsWith('no such table: main.')) return `; foreign keys are on: ${ORDER_OF_DUMPS}`;
+  return isScript && wire === SQLITE_CONSTRAINT_FOREIGNKEY ? `; ${ORDER_OF_DUMPS}` : '';
+}

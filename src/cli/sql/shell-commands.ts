@@ -1,0 +1,287 @@
+import { createReadStream } from 'node:fs';
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { Cluster } from '../../admin/cluster.ts';
+import { listDatabases } from '../../admin/databases.ts';
+import { Failure, UsageError } from '../../base/errors.ts';
+import { escaped } from '../../base/terminal-text.ts';
+import { rowFormats } from '../../formats/row-printers.ts';
+import { memberTable } from '../cluster-output.ts';
+import { lineModes } from './line-modes.ts';
+import type { Mode } from './shell-output.ts';
+import type { ShellSession } from './shell-session.ts';
+import { dumpAsSql } from './sql-dump.ts';
+import { isOneOf } from './sql-names.ts';
+
+interface ShellCommand {
+  /** The arguments, for people. */
+  readonly usage: string;
+  readonly doc: string;
+  /** The least and the greatest number of arguments. */
+  readonly counts: readonly [number, number];
+  run(session: ShellSession, args: readonly string[]): Promise<void> | void;
+}
+
+const modes: readonly Mode[] = [...rowFormats, ...lineModes];
+/** Other names that `sqlite3` has for modes. */
+const modeAliases: Readonly<Record<string, Mode>> = {
+  box: 'table',
+  column: 'table',
+  columns: 'table',
+  lines: 'line',
+};
+const modesWithHeaders: readonly Mode[] = ['table', 'markdown', 'spreadsheet'];
+
+const shellCommands: Readonly<Record<string, ShellCommand>> = {
+  tables: {
+    usage: '[NAME]',
+    doc: 'list the tables and views; % in a name stands for any text',
+    counts: [0, 1],
+    run: (session, names) =>
+      list(
+        session,
+        `SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') AND NOT ${isOneOf('name', ['sqlite_%'])} AND ${isOneOf('name', names)} ORDER BY name`,
+      ),
+  },
+  indexes: {
+    usage: '[TABLE]',
+    doc: 'list the indexes',
+    counts: [0, 1],
+    run: (session, names) =>
+      list(
+        session,
+        `SELECT name FROM sqlite_schema WHERE type = 'index' AND ${isOneOf('tbl_name', names)} ORDER BY name`,
+      ),
+  },
+  schema: {
+    usage: '[NAME]',
+    doc: 'show the CREATE statements of all tables, indexes, views and triggers, or of one',
+    counts: [0, 1],
+    run: (session, names) =>
+      list(
+        session,
+        `SELECT sql || ';' FROM sqlite_schema WHERE sql NOT NULL AND (${isOneOf('name', names)} OR ${isOneOf('tbl_name', names)}) ORDER BY rowid`,
+      ),
+  },
+  databases: {
+    usage: '',
+    doc: 'list the databases of the cluster',
+    counts: [0, 0],
+    run: async (session) => {
+      const signal = session.limit();
+      const leader = await clusterOf(session).leader(signal);
+      const databases = await listDatabases(leader, signal, session.options.dial);
+      await session.output.write(databases.map(({ name }) => `${escaped(name)}\n`).join(''));
+    },
+  },
+  dump: {
+    usage: '[TABLE…]',
+    doc: 'print the database, or some tables, as SQL',
+    counts: [0, Number.POSITIVE_INFINITY],
+    run: (session, names) => dumpAsSql(session, withoutOptions('.dump', names)),
+  },
+  read: {
+    usage: 'FILE',
+    doc: 'run the statements and commands of a file',
+    counts: [1, 1],
+    run: (session, [file = '']) => readScript(session, file),
+  },
+  mode: {
+    usage: '[MODE]',
+    doc: `choose how rows are printed: ${modes.join(', ')}`,
+    counts: [0, 2],
+    run: ({ output }, [name, table]) => {
+      if (name === undefined) return output.write(`current output mode: ${output.mode}\n`);
+      const mode = modeAliases[name.toLowerCase()] ?? choiceOf('.mode', name, modes);
+      if (table !== undefined && mode !== 'insert')
+        throw new UsageError('only .mode insert takes a table');
+      output.mode = mode;
+      output.insertInto = table ?? 'table';
+      output.modeHasHeaders = modesWithHeaders.includes(mode);
+      return undefined;
+    },
+  },
+  format: {
+    usage: 'FORMAT',
+    doc: 'the same with the formats of --format, which have a header',
+    counts: [1, 1],
+    run: ({ output }, [name = '']) => {
+      output.mode = choiceOf('.format', name, rowFormats);
+      output.modeHasHeaders = true;
+    },
+  },
+  headers: {
+    usage: 'on|off',
+    doc: 'print the names of the columns, or not',
+    counts: [1, 1],
+    run: ({ output }, [value = '']) => {
+      output.hasHeaders = isOn('.headers', value);
+    },
+  },
+  output: {
+    usage: '[FILE]',
+    doc: 'write the output to a file, or to stdout again',
+    counts: [0, 1],
+    run: (session, [file = 'stdout']) =>
+      session.output.sendTo(file === 'stdout' ? undefined : pathOf(session, file)),
+  },
+  timer: {
+    usage: 'on|off',
+    doc: 'show how long each statement takes',
+    counts: [1, 1],
+    run: (session, [value = '']) => {
+      session.hasTimer = isOn('.timer', value);
+    },
+  },
+  bail: {
+    usage: 'on',
+    doc: 'has no effect: a script always stops at its first error',
+    counts: [1, 1],
+    run: (_session, [value = '']) => {
+      if (!isOn('.bail', value)) throw new UsageError('a script always stops at its first error');
+    },
+  },
+  leader: {
+    usage: '',
+    doc: 'show the address of the leader',
+    counts: [0, 0],
+    run: async (session) =>
+      session.output.write(`${escaped(await clusterOf(session).leader(session.limit()))}\n`),
+  },
+  cluster: {
+    usage: '',
+    doc: 'show the members of the cluster',
+    counts: [0, 0],
+    run: async (session) => {
+      const { leader, members } = await clusterOf(session).members(session.limit());
+      await session.output.write(memberTable(leader, members));
+    },
+  },
+  help: {
+    usage: '',
+    doc: 'show this text',
+    counts: [0, 1],
+    run: ({ output }) => {
+      const lines = Object.entries(shellCommands).map(
+        ([name, { usage, doc }]) => `  ${`.${name} ${usage}`.padEnd(24)}${doc}\n`,
+      );
+      const text =
+        'End each statement with a semicolon. It may have several lines. Ctrl-C stops a running statement.\n';
+      return output.write(text + lines.join(''));
+    },
+  },
+  quit: {
+    usage: '',
+    doc: 'leave the shell (or press Ctrl-D)',
+    counts: [0, 0],
+    run: (session) => {
+      session.hasQuit = true;
+    },
+  },
+};
+
+const commandAliases: Readonly<Record<string, string>> = { exit: 'quit', indices: 'indexes' };
+
+/**
+ * Runs a command of the shell: a line, or its words.
+ * @throws UsageError when there is no such command, or it has other arguments
+ */
+export async function runShellCommand(
+  line: string | readonly string[],
+  session: ShellSession,
+): Promise<void> {
+  const [word = '', ...args] = typeof line === 'string' ? wordsOf(line) : line;
+  const name = commandNamed(word);
+  const command = name === undefined ? undefined : shellCommands[name];
+  if (command === undefined) throw new UsageError(`no command ${word}: .help lists them`);
+  const [least, most] = command.counts;
+  if (args.length < least || args.length > most) {
+    throw new UsageError(`write: .${name} ${command.usage}`.trimEnd());
+  }
+  try {
+    await command.run(session, args);
+  } finally {
+    await session.output.flush();
+  }
+}
+
+/** Whether a text begins with a command of the shell. */
+export function isShellCommand(text: string): boolean {
+  return text.startsWith('.') && commandNamed(wordsOf(text)[0] ?? '') !== undefined;
+}
+
+/** A command may be written in any letter case, and shortened as long as no other one begins the same way. */
+function commandNamed(word: string): string | undefined {
+  const start = word.slice(1).toLowerCase();
+  if (Object.hasOwn(commandAliases, start)) return commandAliases[start];
+  const names = Object.keys(shellCommands).filter((name) => name.startsWith(start));
+  return names.length === 1 ? names[0] : undefined;
+}
+
+/** Words with blanks stand in quotes. Fingers end a command with a semicolon, too. */
+function wordsOf(line: string): string[] {
+  const words = (line.endsWith(';') ? line.slice(0, -1) : line).matchAll(
+    /"([^"]*)"|'([^']*)'|\S+/g,
+  );
+  return Array.from(words, ([word, inDouble, inSingle]) => inDouble ?? inSingle ?? word);
+}
+
+function choiceOf<Choice extends string>(
+  command: string,
+  word: string,
+  choices: readonly Choice[],
+): Choice {
+  const choice = choices.find((one) => one === word.toLowerCase());
+  if (choice === undefined) throw new UsageError(`write: ${command} ${choices.join('|')}`);
+  return choice;
+}
+
+function isOn(command: string, word: string): boolean {
+  const lower = word.toLowerCase();
+  if (['on', 'yes', 'true', '1'].includes(lower)) return true;
+  if (['off', 'no', 'false', '0'].includes(lower)) return false;
+  throw new UsageError(`write: ${command} on|off`);
+}
+
+function withoutOptions(command: string, args: readonly string[]): readonly string[] {
+  const option = args.find((word) => word.startsWith('--'));
+  if (option !== undefined) throw new UsageError(`${command} has no option ${option}`);
+  return args;
+}
+
+function pathOf({ terminal }: ShellSession, file: string): string {
+  if (file.startsWith('|')) throw new UsageError('the shell starts no programs: name a file');
+  return file.startsWith('~/') ? join(terminal.environment.HOME ?? homedir(), file.slice(2)) : file;
+}
+
+function clusterOf({ options }: ShellSession): Cluster {
+  return new Cluster(options.servers, options.dial);
+}
+
+/** Prints the texts of a query with one column, each on its own line. */
+function list(session: ShellSession, sql: string): Promise<void> {
+  return session.runner.query(
+    sql,
+    ([value]) => (value?.type === 'text' ? session.output.write(`${value.value}\n`) : undefined),
+    session.limit(),
+  );
+}
+
+async function readScript(session: ShellSession, file: string): Promise<void> {
+  const path = resolve(pathOf(session, file));
+  if (session.openFiles.includes(path)) throw new UsageError(`${file} reads itself`);
+  session.openFiles.push(path);
+  try {
+    await session.runScript(chunksOf(path, file), file);
+  } finally {
+    session.openFiles.pop();
+  }
+}
+
+async function* chunksOf(path: string, file: string): AsyncGenerator<Buffer> {
+  try {
+    yield* createReadStream(path);
+  } catch (error) {
+    throw new Failure(`${file} cannot be read: ${(error as Error).message.split(',')[0]}`);
+  }
+}

@@ -1,0 +1,85 @@
+import { type FileHandle, open } from 'node:fs/promises';
+import { Failure } from '../../base/errors.ts';
+import { escapedLines } from '../../base/terminal-text.ts';
+import {
+  type RowFormat,
+  type RowPrinter,
+  type RowTarget,
+  rowPrinter,
+} from '../../formats/row-printers.ts';
+import { print, rowsTo, type Terminal } from '../terminal.ts';
+import { isLineMode, type LineMode, linePrinter } from './line-modes.ts';
+
+export type Mode = RowFormat | LineMode;
+
+/** Output for a file is written when so much has come together. */
+const WRITE_BYTES = 64 * 1024;
+
+/** Where and how `dqlited sql` prints: what `.mode`, `.headers` and `.output` set. */
+export class ShellOutput {
+  mode: Mode;
+  /** The table in the statements of the mode `insert`. */
+  insertInto = 'table';
+  /** Set by `.headers`. Undefined: as the mode has it. */
+  hasHeaders: boolean | undefined;
+  /** `.mode csv` has no header, as in `sqlite3`. `--format csv` has one. */
+  modeHasHeaders = true;
+  readonly #terminal: Terminal;
+  #file: { readonly path: string; readonly handle: FileHandle } | undefined;
+  #waiting: Uint8Array[] = [];
+  #waitingBytes = 0;
+
+  constructor(terminal: Terminal, format: RowFormat) {
+    this.#terminal = terminal;
+    this.mode = format;
+  }
+
+  /** A printer for the rows of one query. */
+  printer(): RowPrinter {
+    const place: RowTarget =
+      this.#file === undefined
+        ? rowsTo(this.#terminal)
+        : { write: (text) => this.write(text), isTerminal: false, dim: (text) => text };
+    const target = { ...place, omitsHeader: !(this.hasHeaders ?? this.modeHasHeaders) };
+    const { insertInto, mode } = this;
+    return isLineMode(mode) ? linePrinter(mode, target, insertInto) : rowPrinter(mode, target);
+  }
+
+  /** Prints data. On a terminal control characters are escaped, because others may have chosen them. */
+  async write(data: string | Uint8Array): Promise<void> {
+    if (this.#file === undefined) {
+      const isTerminal = this.#terminal.out.isTTY === true;
+      return print(this.#terminal, isTerminal ? escapedLines(Buffer.from(data).toString()) : data);
+    }
+    const bytes = typeof data === 'string' ? Buffer.from(data) : data;
+    this.#waiting.push(bytes);
+    this.#waitingBytes += bytes.length;
+    if (this.#waitingBytes >= WRITE_BYTES) await this.flush();
+  }
+
+  /** @throws Failure when the file cannot be written */
+  async flush(): Promise<void> {
+    const file = this.#file;
+    if (file === undefined || this.#waitingBytes === 0) return;
+    const bytes = Buffer.concat(this.#waiting);
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+    await file.handle.writeFile(bytes).catch((error) => unwritable(file.path, error));
+  }
+
+  /** From now on the output replaces the content of a file. Undefined: it goes to stdout. */
+  async sendTo(path: string | undefined): Promise<void> {
+    try {
+      await this.flush();
+    } finally {
+      await this.#file?.handle.close();
+      this.#file = undefined;
+    }
+    if (path === undefined) return;
+    this.#file = { path, handle: await open(path, 'w').catch((error) => unwritable(path, error)) };
+  }
+}
+
+function unwritable(path: string, error: Error): never {
+  throw new Failure(`${path} cannot be written: ${error.message.split(',')[0]}`);
+}
