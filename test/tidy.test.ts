@@ -112,7 +112,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     ...['base', 'protocol', 'raft', 'storage', 'sql', 'archive', 'server/process'],
     'server/consensus',
   ],
-  console: ['server/observe'],
+  console: ['base', 'formats', 'server/observe'],
   cli: [
     ...['base', 'native', 'protocol', 'formats', 'client', 'admin', 'archive', 'gateway/ports'],
     ...['certificates', 'server/process', 'server/settings', 'server/tls', 'server/access'],

@@ -102,7 +102,10 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     );
     const download = page.waitForEvent('download');
     await page.getByRole('button', { name: 'CSV' }).click();
-    t.equal(readFileSync(await (await download).path(), 'utf8'), 'total\r\n4\r\n30\r\n100\r\n');
+    t.equal(
+      readFileSync(await (await download).path(), 'utf8'),
+      '\ufefftotal\r\n4\r\n30\r\n100\r\n',
+    );
     await page.getByRole('textbox', { name: 'SQL' }).press('Control+a');
     await page.keyboard.type('SELECT 1; SELECT missing');
     await page.keyboard.press('Control+Enter');

@@ -14,34 +14,61 @@ export interface Result {
   readonly affected_row_count: number;
 }
 
+interface StepError {
+  readonly message: string;
+}
+
+interface BatchResult {
+  readonly step_results: readonly (Result | null)[];
+  readonly step_errors: readonly (StepError | null)[];
+}
+
 type Reply =
-  | { readonly type: 'ok'; readonly response: { readonly result?: Result } }
-  | { readonly type: 'error'; readonly error: { readonly message: string } };
+  | { readonly type: 'ok'; readonly response: { readonly result?: BatchResult } }
+  | { readonly type: 'error'; readonly error: StepError };
+
+/** A statement has failed, or the last one has left its transaction open. */
+export class ScriptStopped extends RequestFailed {
+  /** The number of the statement that has failed, from 0. Undefined: none has. */
+  readonly failed: number | undefined;
+  /** A transaction was open, and is rolled back. */
+  readonly wasOpen: boolean;
+
+  constructor(message: string, failed: number | undefined, wasOpen: boolean) {
+    super(message);
+    this.failed = failed;
+    this.wasOpen = wasOpen;
+  }
+}
 
 /**
- * Runs statements one after the other in one session, with libSQL's protocol. An open transaction is rolled back at the end.
- * @throws RequestFailed with the error of the first statement that fails
+ * Runs statements one after the other in one session, with libSQL's protocol. The first error stops them. An open transaction is
+ * rolled back at the end.
+ * @throws RequestFailed, or ScriptStopped when the server has said what became of the statements
  */
 export async function runSql(
   database: string,
   statements: readonly string[],
   signal?: AbortSignal,
 ): Promise<readonly Result[]> {
-  const requests = [
-    ...statements.map((sql) => ({ type: 'execute', stmt: { sql, want_rows: true } })),
-    { type: 'close' },
+  const steps = [
+    ...statements.map((sql, i) => ({
+      condition: i === 0 ? null : { type: 'ok', step: i - 1 },
+      stmt: { sql, want_rows: true },
+    })),
+    { condition: { type: 'not', cond: { type: 'is_autocommit' } }, stmt: { sql: 'ROLLBACK' } },
   ];
-  const path = `/db/${encodeURIComponent(database)}/v2/pipeline`;
-  const { results } = await order<{ results: readonly Reply[] }>(
-    'POST',
-    path,
-    { requests },
-    signal,
-  );
-  return results.flatMap((reply) => {
-    if (reply.type === 'error') throw new RequestFailed(reply.error.message);
-    return reply.response.result === undefined ? [] : [reply.response.result];
-  });
+  const requests = [{ type: 'batch', batch: { steps } }, { type: 'close' }];
+  const path = `/db/${encodeURIComponent(database)}/v3/pipeline`;
+  const answer = await order<{ results: readonly Reply[] }>('POST', path, { requests }, signal);
+  const [reply] = answer.results;
+  if (reply?.type === 'error') throw new RequestFailed(reply.error.message);
+  const { step_errors: errors = [], step_results: results = [] } = reply?.response.result ?? {};
+  const wasOpen = Boolean(results[statements.length] ?? errors[statements.length]);
+  const failed = errors.slice(0, statements.length).findIndex((error) => error !== null);
+  if (failed >= 0) throw new ScriptStopped(errors[failed]?.message ?? '', failed, wasOpen);
+  if (wasOpen) throw new ScriptStopped('COMMIT is missing', undefined, wasOpen);
+  return results.filter((result) => result !== null);
 }
 
 /** A cell as text. */
@@ -65,31 +92,4 @@ function bytesOf(base64: string): string {
 /** A name as SQL. */
 export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
-}
-
-/** Cuts a script into its statements, at semicolons outside of texts, names and comments. Triggers keep their bodies. */
-export function statementsOf(script: string): string[] {
-  const tokens =
-    /'(?:[^']|'')*'|"(?:[^"]|"")*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?\*\/|\w+|;|\s+|./g;
-  const statements: string[] = [];
-  let text = '';
-  let words: string[] = [];
-  let depth = 0;
-  const end = (): void => {
-    if (words.length > 0) statements.push(text.trim());
-    text = '';
-    words = [];
-    depth = 0;
-  };
-  for (const [token] of script.matchAll(tokens)) {
-    const word = token.toUpperCase();
-    const isTrigger = words[0] === 'CREATE' && words.slice(1, 4).includes('TRIGGER');
-    if (isTrigger && (word === 'BEGIN' || word === 'CASE')) depth++;
-    if (isTrigger && word === 'END') depth--;
-    if (token === ';' && depth <= 0) end();
-    else text += token;
-    if (!/^(\s|--|\/\*|;)/.test(token)) words.push(word);
-  }
-  end();
-  return statements;
 }

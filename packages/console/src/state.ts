@@ -1,6 +1,7 @@
 import type { Member } from './api.ts';
 import { counted } from './format.ts';
 import type { Live } from './live.ts';
+import { nameOf } from './server-names.ts';
 
 export type Tone = 'good' | 'warn' | 'bad';
 
@@ -43,7 +44,7 @@ export function stateOf({ problem, status }: Live): State {
   const voters = servers.filter(({ role }) => role === 'voter').length;
   const missing = servers.filter((member) => troubleOf(member) !== undefined);
   if (toleratedFailures === undefined) {
-    const long = `Server ${leader.id} leads, and too few servers answer: nothing can be written.`;
+    const long = `${capital(nameOf(leader))} leads, and too few servers answer: nothing can be written.`;
     return { tone: 'bad', short: 'No writes', long };
   }
   if (voters === 1) {
@@ -51,8 +52,8 @@ export function stateOf({ problem, status }: Live): State {
     return { tone: 'good', short: 'One server', long };
   }
   if (toleratedFailures === 0) {
-    const names = missing.map(({ id }) => id).join(' and ');
-    const next = names === '' ? 'Add a server.' : `Bring back server ${names}.`;
+    const names = missing.map(nameOf).join(' and ');
+    const next = names === '' ? 'Add a server.' : `Bring back ${names}.`;
     return {
       tone: 'warn',
       short: 'One failure from a stop',

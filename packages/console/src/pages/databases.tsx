@@ -8,8 +8,9 @@ import { Table } from '../parts/table.tsx';
 import { quoted, runSql, textOf } from '../sql.ts';
 
 /** The databases with their size and use. With a name in the address: the tables of that database. */
-export function Databases({ rest: [chosen] }: PageProps) {
+export function Databases({ live: { status }, rest: [chosen] }: PageProps) {
   const { problem, value = [] } = usePolled<Database[]>('/api/databases', 2000);
+  const leads = status.state === 'leader';
   if (chosen)
     return (
       <Tables database={chosen} sizeBytes={value.find(({ name }) => name === chosen)?.sizeBytes} />
@@ -29,8 +30,12 @@ export function Databases({ rest: [chosen] }: PageProps) {
             cell: ({ name }) => <a href={`#/databases/${encodeURIComponent(name)}`}>{name}</a>,
           },
           { title: 'Size', isNumber: true, cell: ({ sizeBytes }) => bytes(sizeBytes) },
-          { title: 'Reads', isNumber: true, cell: ({ reads }) => number(reads) },
-          { title: 'Writes', isNumber: true, cell: ({ writes }) => number(writes) },
+          {
+            title: leads ? 'Reads' : 'Reads here',
+            isNumber: true,
+            cell: ({ reads }) => number(reads),
+          },
+          ...(leads ? [writesColumn] : []),
           {
             title: 'Time in all',
             isNumber: true,
@@ -39,10 +44,24 @@ export function Databases({ rest: [chosen] }: PageProps) {
           },
         ]}
       />
-      <p class="quiet">Reads, writes and time are counted since this server has started.</p>
+      {leads ? (
+        <p class="quiet">Reads, writes and time are counted since this server has started.</p>
+      ) : (
+        <p class="quiet">
+          Reads and time are those of this server since it has started. Only the leader counts
+          writes.{' '}
+          {status.leader && <a href={`//${status.leader.address}/#/databases`}>See them there</a>}
+        </p>
+      )}
     </section>
   );
 }
+
+const writesColumn = {
+  title: 'Writes',
+  isNumber: true,
+  cell: ({ writes }: Database) => number(writes),
+};
 
 interface TableInfo {
   readonly name: string;

@@ -5,6 +5,7 @@ import { number, time } from '../format.ts';
 import { Confirm } from '../parts/confirm.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { Table } from '../parts/table.tsx';
+import { nameOf } from '../server-names.ts';
 import { troubleOf } from '../state.ts';
 
 interface Change {
@@ -87,7 +88,7 @@ function lagOf({ matchIndex }: Member, { lastIndex }: Status): string {
 
 function transferTo({ address, id }: Member): Change {
   return {
-    title: `Make server ${id} the leader?`,
+    title: `Make ${nameOf({ address, id })} the leader?`,
     text: `${address} takes over. Requests wait for a moment, and none is lost.`,
     action: 'Make leader',
     run: () => order('POST', `/api/members/${id}/lead`),
@@ -96,7 +97,7 @@ function transferTo({ address, id }: Member): Change {
 
 function removalOf({ address, id }: Member): Change {
   return {
-    title: `Remove server ${id}?`,
+    title: `Remove ${nameOf({ address, id })}?`,
     text: `${address} gets no more data. To use it again, empty its data directory and let it join with a new id.`,
     action: 'Remove it',
     run: () => order('DELETE', `/api/members/${id}`),

@@ -28,7 +28,9 @@ export function Overview({ live }: PageProps) {
       </section>
       <section class="panel">
         <Chart
-          title="Requests a second"
+          title={
+            status.state === 'leader' ? 'Requests a second' : 'Requests a second on this server'
+          }
           times={times}
           print={number}
           lines={[

@@ -5,16 +5,18 @@ import { clock, details } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { Notice } from '../parts/notice.tsx';
 import { Table } from '../parts/table.tsx';
+import { hasShortId } from '../server-names.ts';
 
 /** The log and the settings of this server. */
 export function Server({ live: { status }, viewer }: PageProps) {
   return (
     <>
       <section class="panel">
-        <h1>Server {status.id}</h1>
+        <h1>Server {hasShortId(status) ? status.id : status.address}</h1>
         <p>
-          Version {status.version} with {status.engine}, at {status.address}. Its data is in{' '}
-          <code>{status.dataDir}</code>, and its log is written with {status.disk}.
+          Version {status.version} with {status.engine}, at {status.address}, with the id{' '}
+          {status.id}. Its data is in <code>{status.dataDir}</code>, and its log is written with{' '}
+          {status.disk}.
         </p>
       </section>
       <Log />

@@ -1,11 +1,18 @@
 import type { SQLNamespace } from '@codemirror/lang-sql';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { firstKeyword } from '../../../../src/base/sql-kinds.ts';
+import { statementSpans } from '../../../../src/base/sql-statements.ts';
 import type { PageProps } from '../app.tsx';
 import { time } from '../format.ts';
 import { Editor } from '../parts/editor.tsx';
 import { Notice } from '../parts/notice.tsx';
 import { ResultTable } from '../parts/result-table.tsx';
-import { quoted, type Result, runSql, statementsOf, textOf } from '../sql.ts';
+import { quoted, type Result, runSql, ScriptStopped, textOf } from '../sql.ts';
+
+interface Statement {
+  readonly sql: string;
+  readonly line: number;
+}
 
 interface Outcome {
   readonly results: readonly Result[];
@@ -67,14 +74,19 @@ function Workbench({ database, databases, table }: WorkbenchProps) {
   const running = useRef<AbortController | undefined>(undefined);
   const [isRunning, setRunning] = useState(false);
   const [schema, readAgain] = useSchema(database);
-  const run = async (script: string): Promise<void> => {
+  const run = async (script: string, prefix = ''): Promise<void> => {
     if (running.current !== undefined) return;
+    const statements = Array.from(statementSpans(script), ({ end, line, start }) => ({
+      sql: prefix + script.slice(start, end),
+      line,
+    }));
     running.current = new AbortController();
     setRunning(true);
-    setOutcome(await outcomeOf(database, script, running.current.signal));
+    setOutcome(await outcomeOf(database, statements, running.current.signal));
     running.current = undefined;
     setRunning(false);
-    if (/\b(create|alter|drop)\b/i.test(script)) readAgain();
+    if (statements.some(({ sql }) => ['CREATE', 'ALTER', 'DROP'].includes(firstKeyword(sql))))
+      readAgain();
   };
   // A link to a table shows its rows, once.
   useEffect(() => {
@@ -111,7 +123,7 @@ function Workbench({ database, databases, table }: WorkbenchProps) {
             Run
           </button>
         )}
-        <button type="button" disabled={isRunning} onClick={() => run(explained(text))}>
+        <button type="button" disabled={isRunning} onClick={() => run(text, 'EXPLAIN QUERY PLAN ')}>
           Explain
         </button>
       </div>
@@ -137,21 +149,36 @@ function Results({ database, outcome }: { outcome: Outcome; database: string }) 
   );
 }
 
-async function outcomeOf(database: string, script: string, signal: AbortSignal): Promise<Outcome> {
+async function outcomeOf(
+  database: string,
+  statements: readonly Statement[],
+  signal: AbortSignal,
+): Promise<Outcome> {
   const began = performance.now();
   try {
-    const results = await runSql(database, statementsOf(script), signal);
+    const results = await runSql(
+      database,
+      statements.map(({ sql }) => sql),
+      signal,
+    );
     return { results, tookMs: performance.now() - began };
   } catch (error) {
-    const problem = signal.aborted ? 'Stopped.' : (error as Error).message;
+    const problem = signal.aborted
+      ? 'Stopped. Statements that were committed by then stay.'
+      : problemOf(error as Error, statements);
     return { results: [], problem, tookMs: performance.now() - began };
   }
 }
 
-function explained(script: string): string {
-  return statementsOf(script)
-    .map((sql) => `EXPLAIN QUERY PLAN ${sql}`)
-    .join(';\n');
+/** Says where a script has stopped, and what became of its other statements. */
+function problemOf(error: Error, statements: readonly Statement[]): string {
+  if (!(error instanceof ScriptStopped)) return error.message;
+  const { failed, message, wasOpen } = error;
+  if (failed === undefined) return `${message}, so the open transaction was rolled back.`;
+  if (statements.length === 1) return message;
+  const place = `Statement ${failed + 1} of ${statements.length}, line ${statements[failed]?.line}`;
+  const rolledBack = wasOpen ? ', and its open transaction was rolled back' : '';
+  return `${place}: ${message}. The script has stopped there${rolledBack}.`;
 }
 
 /** The tables of a database with their columns. The function reads them again. */

@@ -1,6 +1,7 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Member, Status } from '../api.ts';
 import { number } from '../format.ts';
+import { hasShortId, nameOf, shortAddress } from '../server-names.ts';
 import { troubleOf } from '../state.ts';
 
 interface PictureProps {
@@ -16,6 +17,7 @@ interface Place {
 /** A card of a server, in units of the picture. */
 const card = { width: 190, height: 66 };
 const COLUMN = 215;
+const MIN_CHARACTER_WIDTH = 6;
 /** A dot needs this time from the leader to a follower. `cluster.css` has the same. */
 const DOT_SECONDS = 1.2;
 /** More followers than this do not fit side by side on a phone. */
@@ -28,7 +30,7 @@ export function ClusterPicture({ status, writesPerSecond }: PictureProps) {
   const first = servers.find(({ id }) => id === leader?.id);
   const others = servers
     .filter((member) => member !== first)
-    .sort((a, b) => Number(a.id) - Number(b.id));
+    .sort((a, b) => nameOf(a).localeCompare(nameOf(b), 'en', { numeric: true }));
   const row = Math.max(2, Math.min(others.length, isNarrow ? IN_A_ROW.narrow : IN_A_ROW.wide));
   const width = row * COLUMN;
   const rows = Math.ceil(others.length / row);
@@ -115,18 +117,21 @@ function Card({ at, member, status }: { at: Place; member: Member; status: Statu
       <title>{`Server ${id} at ${address}: ${role}, ${line}`}</title>
       <rect width={card.width} height={card.height} rx="9" />
       <circle cx="18" cy="20" r="5" />
-      <text class="name" x="32" y="25">
-        Server {id}
-      </text>
-      <text class="role" x={card.width - 12} y="25">
-        {role}
-      </text>
-      <text class="line" x="13" y="43">
-        {short(id === status.id ? `${line}, this page` : line)}
-      </text>
-      <text class="address" x="13" y="58">
-        {address}
-      </text>
+      {hasShortId(member) ? (
+        <>
+          <Line kind="name" x={32} y={25} text={`Server ${id}`} />
+          <text class="role" x={card.width - 12} y="25">
+            {role}
+          </text>
+          <Line kind="address" x={13} y={58} text={address} />
+        </>
+      ) : (
+        <>
+          <Line kind="name" x={32} y={25} text={shortAddress(address)} />
+          <Line kind="address" x={13} y={58} text={role} />
+        </>
+      )}
+      <Line kind="line" x={13} y={43} text={id === status.id ? `${line}, this page` : line} />
     </g>
   );
 }
@@ -138,12 +143,26 @@ function lagOf({ connected, matchIndex, role }: Member, { lastIndex }: Status): 
   return lag < 50 ? 'has everything' : `${number(lag)} entries behind`;
 }
 
-function short(text: string): string {
-  return text.length > 27 ? `${text.slice(0, 26)}…` : text;
+/** A line of a card. A text that is too long loses its middle, and is pressed together if the font is wide. */
+function Line({ kind, text, x, y }: Place & { kind: string; text: string }) {
+  const element = useRef<SVGTextElement>(null);
+  const width = card.width - x - 10;
+  const half = Math.floor(width / MIN_CHARACTER_WIDTH / 2);
+  const shown = text.length > 2 * half + 1 ? `${text.slice(0, half)}…${text.slice(-half)}` : text;
+  useLayoutEffect(() => {
+    const line = element.current;
+    line?.removeAttribute('textLength');
+    if (line && line.getComputedTextLength() > width) line.setAttribute('textLength', `${width}`);
+  }, [shown, width]);
+  return (
+    <text ref={element} class={kind} x={x} y={y} lengthAdjust="spacingAndGlyphs">
+      {shown}
+    </text>
+  );
 }
 
 function describe({ leader, servers }: Status): string {
-  const leads = leader === undefined ? 'none leads' : `server ${leader.id} leads`;
+  const leads = leader === undefined ? 'none leads' : `${nameOf(leader)} leads`;
   return `${servers.length} servers, ${leads}`;
 }
 

@@ -1,4 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
+import { csvOf, jsonOf } from '../downloads.ts';
 import { counted } from '../format.ts';
 import { type Cell, type Result, textOf } from '../sql.ts';
 
@@ -98,29 +99,6 @@ function compare(a: Cell, b: Cell): number {
   if (difference !== 0) return difference;
   if (isNumber(a)) return Number(textOf(a)) - Number(textOf(b));
   return textOf(a) < textOf(b) ? -1 : Number(textOf(a) > textOf(b));
-}
-
-function csvOf({ cols }: Result, rows: Result['rows']): string {
-  const field = (text: string): string =>
-    /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
-  const header = cols.map(({ name }) => field(name ?? ''));
-  const lines = rows.map((row) =>
-    row.map((cell) => (cell.type === 'null' ? '' : field(textOf(cell)))),
-  );
-  return [header, ...lines].map((line) => `${line.join(',')}\r\n`).join('');
-}
-
-/** Integers that a number would round are texts. */
-function jsonOf({ cols }: Result, rows: Result['rows']): string {
-  const plain = (cell: Cell): unknown => {
-    if (cell.type === 'null') return null;
-    if (cell.type !== 'integer') return cell.type === 'blob' ? cell.base64 : cell.value;
-    return Number.isSafeInteger(Number(cell.value)) ? Number(cell.value) : cell.value;
-  };
-  const objects = rows.map((row) =>
-    Object.fromEntries(row.map((cell, i) => [cols[i]?.name ?? `column ${i + 1}`, plain(cell)])),
-  );
-  return `${JSON.stringify(objects, null, 2)}\n`;
 }
 
 function save(name: string, type: string, text: string): void {
