@@ -20,12 +20,12 @@ const errorsOfC = {
   leadershipLost: {
     wire: 10506,
     message: 'leadership lost',
-    doc: 'The server lost leadership before it knew that the transaction was committed. The transaction may or may not be in the database: read before you write again.',
+    doc: 'The server lost leadership before it knew that the transaction was committed. The transaction may or may not be in the database: read before you write again. A text with several statements also gets this error when a part of it is committed, and the server cannot go on with the rest.',
   },
   busy: {
     wire: 5,
     message: 'database is locked',
-    doc: 'Other sessions held the write lock for longer than --busy-timeout. Nothing was executed: try again.',
+    doc: 'Other sessions held the write lock for longer than --busy-timeout. The statement was not executed: try again. Statements before it in the same text stay committed.',
   },
   noDatabase: {
     wire: 12,
@@ -272,6 +272,11 @@ const ownErrors = {
     wire: 516,
     message: 'transaction rolled back by an operator',
     doc: 'An operator has ended the open transaction of this client with `dqlited kill` or in the console. The first request after that gets this error and is not executed. No transaction is open any more.',
+  },
+  notRepeated: {
+    wire: 516,
+    message: 'rolled back on the way to an SQL thread, run it again',
+    doc: 'A statement that takes long moves to an SQL thread, which first repeats the open transaction, or the rows that the client has got. That has failed or has given other results; the text also says why. No transaction is open any more, and nothing of it is stored. The next transaction of this connection begins on a thread.',
   },
   queryStalled: {
     wire: 9,

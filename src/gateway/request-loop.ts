@@ -7,6 +7,7 @@ import type { Output } from './ports/output.ts';
 import type { RunningStatement, SessionStatus } from './ports/session-status.ts';
 import { handle } from './requests/handlers.ts';
 import type { ClientStage } from './sessions/input.ts';
+import type { OpenDatabase } from './sessions/open-database.ts';
 import type { RequestTrace } from './sessions/request-trace.ts';
 import { RequestWatch } from './sessions/request-watch.ts';
 import { type Client, Session, type SessionEvents } from './sessions/session.ts';
@@ -27,6 +28,8 @@ export class RequestLoop {
   readonly session: Session;
   readonly #output: Output;
   readonly #watch: RequestWatch;
+  /** The database of the request under way. The session drops it when leadership is lost. */
+  #open: OpenDatabase | undefined;
   #working = false;
   /** No request begins until the next turn of the event loop, or until the client has read its answers. */
   #resting = false;
@@ -147,7 +150,8 @@ export class RequestLoop {
 
   #serve(frame: Frame): void {
     const { session } = this;
-    session.open?.startRequest();
+    this.#open = session.open;
+    this.#open?.startRequest();
     this.#watch.arrive();
     let steps: Steps | undefined;
     let failed = false;
@@ -189,6 +193,7 @@ export class RequestLoop {
 
   #answered(failed: boolean): void {
     const { session } = this;
+    this.#open = undefined;
     if (session.ended) return;
     session.answered();
     this.#watch.end(session.open, failed);
@@ -207,6 +212,7 @@ export class RequestLoop {
         failure = session.errorOf(unsettled);
       }
     }
+    if (this.#open?.hasProposed === true) failure = afterProposal(failure);
     // The client looks for the leader next: let it find one.
     if (failure.code === 'notLeader') yield* session.untilLeaderKnown();
     session.shared.times.failed(failure.code);
@@ -216,6 +222,13 @@ export class RequestLoop {
     // What this client sends next makes no sense without the refused right.
     if (failure.code === 'mayNotEnter' || failure.code === 'mayNotSpeakRaft') session.end();
   }
+}
+
+/** Clients send a request again that was not executed. So a request that has committed something, or may have, ends in doubt. */
+function afterProposal(failure: DqliteError): DqliteError {
+  const { code, message } = failure;
+  if (code === 'notLeader') return DqliteError.of('leadershipLost');
+  return code === 'engineRestarted' ? DqliteError.of('leadershipLost', message) : failure;
 }
 
 /** The failure shows something of the data: it has to be as certain as a row. */

@@ -19,6 +19,10 @@ const openFlagTable = {
     bit: 34,
     doc: 'A server that follows opens the database, too, and answers reads. A read sees every write that was acknowledged before the read began. Everything else is refused with error 10250.',
   },
+  toldState: {
+    bit: 35,
+    doc: 'When the counts or the settings of the session have changed, the message `sessionState` comes before `ran`, `statementDetails` and `locatedFailure`. Only together with `describedRows`.',
+  },
 } as const satisfies Record<string, OpenFlagRow>;
 
 /** The flags as numbers. Combine them with `|`. */
@@ -26,7 +30,11 @@ export const openFlag = {
   plainValues: 1n << BigInt(openFlagTable.plainValues.bit),
   describedRows: 1n << BigInt(openFlagTable.describedRows.bit),
   readsAnywhere: 1n << BigInt(openFlagTable.readsAnywhere.bit),
+  toldState: 1n << BigInt(openFlagTable.toldState.bit),
 } as const;
+
+/** The bits of `described` in the answer to OPEN: the flags that the server heeds. */
+export const heededFlag = { describedRows: 1, toldState: 2 } as const;
 
 /** The flags as a Markdown table, for docs/wire-protocol.md. */
 export function describeOpenFlags(): string {

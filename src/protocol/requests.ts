@@ -3,6 +3,7 @@ import type { Frame } from './framer.ts';
 import {
   blob,
   count64,
+  int64,
   type Kind,
   nameText,
   optional,
@@ -122,6 +123,12 @@ export const requestTable = {
     schemas: [extensionSchema],
     doc: 'Says how new the data must be that later requests read on a server that follows: they see everything that was acknowledged more than `maxStalenessMs` milliseconds ago, and the entry `atLeast` of the log. With 0 for both, as at the beginning, they see everything that was acknowledged before them. Only dqlited has this request.',
     fields: { maxStalenessMs: count64, atLeast: count64 },
+  },
+  setCounts: {
+    type: 3,
+    schemas: [extensionSchema + 1],
+    doc: 'Sets what `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it gives a session to another client. Only dqlited has this request.',
+    fields: { changes: int64, totalChanges: int64, lastInsertRowid: int64 },
   },
   prepare: {
     type: 4,

@@ -79,7 +79,7 @@ export const responseTable = {
   database: {
     type: 4,
     schemas: [0],
-    doc: 'Answers OPEN. The id is always 0. `described` is 1 if the server heeds the flag `describedRows`, else 0.',
+    doc: 'Answers OPEN. The id is always 0. `described` tells which of the given flags the server heeds: 1 for `describedRows`, plus 2 for `toldState`.',
     fields: { database: uint32, described: uint32 },
   },
   statement: {
@@ -129,6 +129,18 @@ export const responseTable = {
     schemas: [extensionSchema + 1],
     doc: 'Answers SCRIPT. The first `taken` bytes of the text have run. `code` and `message` say why the next statement has failed, as in `failure`. With `code` 0 none has, and the client sends the rest of the text, if there is any.',
     fields: { taken: count64, code: count64, message: text },
+  },
+  sessionState: {
+    type: 6,
+    schemas: [extensionSchema + 2],
+    doc: 'Comes before another answer, after OPEN with the flag `toldState`: what another session needs to take the place of this one. The counts are those of `changes()`, `total_changes()` and `last_insert_rowid()`. `settings` are PRAGMA statements. `irreplaceable` is 1 when the session has more than that, such as temporary tables.',
+    fields: {
+      changes: int64,
+      totalChanges: int64,
+      lastInsertRowid: int64,
+      irreplaceable: count64,
+      settings: listOf(text),
+    },
   },
   rows: {
     type: rowsType,

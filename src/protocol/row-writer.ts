@@ -1,5 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { blob, count64, firstZero, textBytes } from './kinds.ts';
+import type { RowDigest } from './row-digest.ts';
 import { rowHeaderBytes, rowsMarker, rowsType, setRowType } from './rows.ts';
 import { endMessage, extensionSchema, startMessage } from './table.ts';
 import { valueCode } from './values.ts';
@@ -197,11 +198,15 @@ export class RowWriter {
     this.#rowCount++;
   }
 
-  /** Ends the current message. After 'part' another message must follow. */
-  end(marker: 'part' | 'done'): void {
+  /** Ends the current message, and adds it to `digest`. After 'part' another message must follow. */
+  end(marker: 'part' | 'done', digest?: RowDigest): void {
     const at = this.#to.take(wordBytes);
     this.#to.view.setBigUint64(at, rowsMarker[marker], true);
-    endMessage(this.#to, this.#openStart());
+    const start = this.#openStart();
+    endMessage(this.#to, start);
+    const end = at + wordBytes;
+    const sizeBytes = this.#to.length - start;
+    digest?.add(this.#to.view, end - sizeBytes, end, this.#rowCount, marker === 'done');
     this.#start = undefined;
   }
 

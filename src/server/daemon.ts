@@ -207,6 +207,11 @@ export class Daemon {
         slowStatements.add(statement);
         logger.warn({ ...statement }, 'slow statement');
       },
+      onTableRebuilt: (database, table) =>
+        logger.warn(
+          { database, table },
+          'a table is being rebuilt: DROP TABLE ran no actions of foreign keys',
+        ),
       onClientMemoryFull: seldom((heldBytes) =>
         logger.warn({ heldBytes }, 'the memory for clients is used up: see --max-client-memory'),
       ),

@@ -60,11 +60,12 @@ export interface PresentedAnswer {
 /** Answers pragmas of one SQL connection, and remembers the values that its client has set. */
 export class PresentedPragmas {
   readonly #values = new Map<string, Value>();
-  /** The answer for the statement that SQLite compiles at present. Undefined: SQLite answers it. */
+  /** The answer to the last pragma. Undefined: SQLite answers it. */
   answered: PresentedAnswer | undefined;
 
   /** SQLite calls this while it compiles `PRAGMA name` or `PRAGMA name = argument`. Undefined: SQLite handles the pragma. */
   answer(file: MainFile, name: string, argument: string | undefined): PragmaAnswer | undefined {
+    this.answered = undefined;
     if (name === 'delete_database') return this.#deleteDatabase(file);
     if (name === 'wal_checkpoint') return this.#answerWith(checkpointed, true);
     const presented = Object.hasOwn(presentedPragmas, name) ? presentedPragmas[name] : undefined;

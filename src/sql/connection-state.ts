@@ -1,10 +1,13 @@
+import { DqliteError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import type { Database } from '../vfs/database.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { resultCode } from '../vfs/sqlite-codes.ts';
 import type { SqliteConnection } from './connection.ts';
 import { outOfMemory } from './connection-errors.ts';
+import { isOnlyCompiled, type Settings } from './connection-settings.ts';
 import type { Statement } from './engine.ts';
+import { isDeterministic } from './sqlite-failures.ts';
 
 /** The content of a temporary database: that of temporary tables, which is named `temp`, or an attached one. */
 export interface TemporaryDatabase {
@@ -17,8 +20,7 @@ export interface TemporaryDatabase {
 export interface ConnectionState {
   /** See `Connection.customized`. */
   readonly customized: boolean;
-  /** Pragmas that repeat the settings. */
-  readonly settings: readonly string[];
+  readonly settings: Settings;
   readonly temporary: readonly TemporaryDatabase[];
 }
 
@@ -30,9 +32,9 @@ const pagesPerPart = 64;
 
 /** Reads the state of a connection. No statement of it may be running, and no transaction may be open. */
 export function* readState(connection: SqliteConnection): InParts<ConnectionState> {
-  const { customized, settings } = connection.uses;
+  const { customized, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
-  if (!customized) return { customized, settings, temporary };
+  if (!hasTemporary) return { customized, settings, temporary };
   for (const name of temporaryNames(connection)) {
     const copy = storeOf(connection).create('');
     try {
@@ -56,12 +58,34 @@ export function* writeState(
   connection: SqliteConnection,
   { customized, settings, temporary }: ConnectionState,
 ): InParts<void> {
+  const { uses } = connection;
+  // The copies pass by the authorizer, which would note them.
+  uses.customized ||= customized;
+  uses.hasTemporary ||= temporary.length > 0;
+  if (uses.hasTemporary) yield* writeTemporary(connection, temporary);
+  applySettings(connection, settings);
+  uses.changed = false;
+}
+
+/** Makes the settings that the connection does not have yet. */
+export function applySettings(connection: SqliteConnection, settings: Settings): void {
   for (const setting of settings) {
-    // SQLite notes this setting for the next VACUUM when it compiles it. To run it would write to the database.
-    if (setting.startsWith('PRAGMA auto_vacuum')) compile(connection, setting)?.finalize();
-    else run(connection, setting);
+    if (connection.settings.includes(setting)) continue;
+    try {
+      if (isOnlyCompiled(setting)) compile(connection, setting)?.finalize();
+      else run(connection, setting);
+    } catch (error) {
+      // A setting is noted before SQLite looks at it. Then the client has got this error, too.
+      const isRefused = error instanceof DqliteError && error.code === 'mayOnlyRead';
+      if (!isRefused && !isDeterministic(error)) throw error;
+    }
   }
-  if (!customized) return;
+}
+
+function* writeTemporary(
+  connection: SqliteConnection,
+  temporary: readonly TemporaryDatabase[],
+): InParts<void> {
   const present = new Set(temporaryNames(connection));
   for (const { name, pages } of temporary) {
     const isPresent = present.delete(name);
@@ -81,7 +105,6 @@ export function* writeState(
     }
   }
   for (const name of present) if (name !== 'temp') run(connection, `DETACH ${quoted(name)}`);
-  connection.uses.changed = false;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
+import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/linear-memory.ts';
@@ -9,6 +10,7 @@ import { outOfMemory, outOfRange } from './connection-errors.ts';
 import type { PresentedAnswer } from './connection-pragmas.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import { limitReached } from './engines/row-packer.ts';
+import { isRebuilt, withoutForeignKeys } from './table-rebuild.ts';
 
 const nothing = new Uint8Array(0);
 
@@ -34,7 +36,10 @@ export class SqliteStatement implements Statement {
   readonly volatile: boolean;
   readonly analyzes: boolean;
   readonly confirms: boolean;
+  readonly repeats: boolean;
   readonly #connection: SqliteConnection;
+  /** See `ConnectionUses.drops`. */
+  readonly #drops: string | undefined;
   /** 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
@@ -42,7 +47,7 @@ export class SqliteStatement implements Statement {
   /** The value of `status.reprepare` when `#shape` was read. */
   #shapeOf = 0;
 
-  constructor(connection: SqliteConnection, pointer: number) {
+  constructor(connection: SqliteConnection, pointer: number, isPragma: boolean) {
     this.#connection = connection;
     this.#pointer = pointer;
     const { api } = connection.core.build;
@@ -54,6 +59,11 @@ export class SqliteStatement implements Statement {
     this.volatile = connection.uses.volatile;
     this.analyzes = connection.uses.analyzes;
     this.confirms = connection.uses.confirms;
+    const { attaches, drops, introspects } = connection.uses;
+    const { explains } = this;
+    const showsConnection = (isPragma || introspects) && this.readOnly && this.columnCount > 0;
+    this.repeats = !(attaches || explains || showsConnection);
+    this.#drops = explains ? undefined : drops;
     connection.statements.add(this);
   }
 
@@ -116,6 +126,15 @@ export class SqliteStatement implements Statement {
 
   step(): boolean {
     this.#willStep();
+    const connection = this.#connection;
+    const table = this.#drops;
+    if (table === undefined || !isRebuilt(connection, table)) return this.#step();
+    const more = withoutForeignKeys(connection, () => this.#step());
+    connection.rebuiltTables.push(textOfName(table));
+    return more;
+  }
+
+  #step(): boolean {
     const code = this.#connection.core.step(this.#live());
     // SQLite may have compiled the statement again, and a view in it may have another definition now.
     if (this.#connection.uses.bound) this.connectionBound = true;
@@ -262,6 +281,10 @@ export class ConstantStatement implements Statement {
 
   get columnCount(): number {
     return this.#names.length;
+  }
+
+  get repeats(): boolean {
+    return this.columnCount === 0;
   }
 
   parameterName(): undefined {

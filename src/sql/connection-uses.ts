@@ -1,5 +1,13 @@
 import { latin1At } from '../vfs/linear-memory.ts';
-import { presentedPragmas } from './connection-pragmas.ts';
+import {
+  ConnectionSettings,
+  confirmingPragmas,
+  databaseSettings,
+  isSetting,
+  settingsBesideReads,
+  storedPragmas,
+  writeSettings,
+} from './connection-settings.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
 
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html
@@ -9,6 +17,7 @@ const action = {
   createTemporaryTrigger: 5,
   createTemporaryView: 6,
   delete: 9,
+  dropTable: 11,
   insert: 18,
   pragma: 19,
   read: 20,
@@ -48,69 +57,6 @@ const volatileFunctions: ReadonlySet<string> = new Set(
 const ownTables: ReadonlySet<string> = new Set(['sqlite_stmt', 'bytecode', 'tables_used']);
 const pragmaTables = 'pragma_';
 
-/** Pragmas that return the new value when a client sets them. */
-const confirmingPragmas = [
-  'analysis_limit',
-  'journal_size_limit',
-  'mmap_size',
-  'secure_delete',
-  'threads',
-] as const;
-
-/**
- * Pragmas with an argument that do not change how later queries on the same SQL connection behave. The argument names a
- * table, or is stored in the database, or affects only writes, or has no effect in this server.
- */
-const harmlessPragmas: ReadonlySet<string> = new Set([
-  ...Object.keys(presentedPragmas),
-  ...confirmingPragmas,
-  'application_id',
-  'auto_vacuum',
-  'cache_spill',
-  'checkpoint_fullfsync',
-  'defer_foreign_keys',
-  'foreign_key_check',
-  'foreign_key_list',
-  'foreign_keys',
-  'fullfsync',
-  'ignore_check_constraints',
-  'index_info',
-  'index_list',
-  'index_xinfo',
-  'incremental_vacuum',
-  'integrity_check',
-  'legacy_alter_table',
-  'optimize',
-  'query_only',
-  'quick_check',
-  'recursive_triggers',
-  'schema_version',
-  'table_info',
-  'table_list',
-  'table_xinfo',
-  'user_version',
-  'wal_checkpoint',
-]);
-
-/** Those of them that change what writes do. */
-const writePragmas: ReadonlySet<string> = new Set([
-  'analysis_limit',
-  'auto_vacuum',
-  'foreign_keys',
-  'ignore_check_constraints',
-  'legacy_alter_table',
-  'query_only',
-  'recursive_triggers',
-  'secure_delete',
-]);
-
-/** After one of these pragmas a client would notice if another connection ran its writes. */
-const ownWritePragmas: ReadonlySet<string> = new Set([
-  ...writePragmas,
-  'data_version',
-  'defer_foreign_keys',
-]);
-
 /**
  * Finds out whether the statements of an SQL connection depend on that connection, or change it. Other statements may run on
  * any connection to the same database.
@@ -120,10 +66,13 @@ const ownWritePragmas: ReadonlySet<string> = new Set([
  */
 export class ConnectionUses {
   /**
-   * A client has compiled a statement that changes the connection: a setting, a temporary table, or ATTACH. This stays true,
-   * because some settings take effect as soon as the statement is compiled.
+   * A client has compiled a statement that may change the answers to reads: such a setting, a temporary table, or ATTACH. This
+   * stays true, because some settings take effect as soon as the statement is compiled.
    */
   customized = false;
+  /** A client has compiled a statement that changes a temporary or attached database. This stays true. */
+  hasTemporary = false;
+  readonly settings = new ConnectionSettings();
   /** A client has compiled a pragma that changes what writes do, or that tells of the writes of other connections. This stays true. */
   ownsWrites = false;
   /** A setting, a temporary table or the list of attached databases has changed. The owner sets it to false. */
@@ -140,28 +89,38 @@ export class ConnectionUses {
   analyzes = false;
   /** The present statement sets a value, and its row only repeats that value. */
   confirms = false;
+  /** The present statement reads a virtual table that shows the connection. */
+  introspects = false;
+  /** The present statement is ATTACH or DETACH. */
+  attaches = false;
+  /** The table of the main database that the present statement drops, one character for each byte. */
+  drops: string | undefined;
+  /** How many pragmas SQLite has compiled for the present statement. Virtual tables run pragmas of their own. */
+  pragmaCount = 0;
 
   /** The server itself uses the connection: nothing is noted. */
   paused = false;
   #isRunning = false;
-  #inTransaction = false;
-  readonly #settings = new Map<string, string>();
+  readonly #inTransaction: () => boolean;
 
-  /** Pragmas that give another connection the settings that a client has set here. */
-  get settings(): readonly string[] {
-    return Array.from(this.#settings, ([name, value]) => `PRAGMA ${name}='${value}'`);
+  /** @param inTransaction whether an explicit transaction is open */
+  constructor(inTransaction: () => boolean) {
+    this.#inTransaction = inTransaction;
   }
 
-  /** Call this before SQLite compiles another statement, or runs one. `inTransaction`: an explicit transaction is open. */
-  begin(what: 'compile' | 'run', inTransaction = false): void {
+  /** Call this before SQLite compiles another statement, or runs one. */
+  begin(what: 'compile' | 'run'): void {
     this.#isRunning = what === 'run';
-    this.#inTransaction = inTransaction;
     this.bound = false;
     this.controls = false;
     this.hasLongSteps = false;
     this.volatile = false;
     this.analyzes = false;
     this.confirms = false;
+    this.introspects = false;
+    this.attaches = false;
+    this.drops = undefined;
+    this.pragmaCount = 0;
   }
 
   /** Takes the arguments of the authorizer callback: see `authorize`. */
@@ -169,7 +128,8 @@ export class ConnectionUses {
     if (this.paused) return;
     switch (code) {
       case action.read:
-        this.bound ||= isOwnTable(memory, first);
+        this.introspects ||= isOwnTable(memory, first);
+        this.bound ||= this.introspects;
         break;
       case action.function:
         this.#noteFunction(textAt(memory, second));
@@ -182,7 +142,14 @@ export class ConnectionUses {
         if (!this.#isRunning && isTemporary(memory, database)) this.#customize();
         break;
       case action.pragma:
-        this.#notePragma(textAt(memory, first), second === 0 ? undefined : textAt(memory, second));
+        this.#notePragma(
+          textAt(memory, first),
+          second === 0 ? undefined : textAt(memory, second),
+          isTemporary(memory, database),
+        );
+        break;
+      case action.dropTable:
+        if (!isTemporary(memory, database)) this.drops ??= latin1At(memory.bytes, first);
         break;
       case action.transaction:
       case action.savepoint:
@@ -199,6 +166,7 @@ export class ConnectionUses {
         break;
       case action.attach:
       case action.detach:
+        this.attaches = true;
         if (!this.#isRunning) this.#customize();
         break;
     }
@@ -206,6 +174,7 @@ export class ConnectionUses {
 
   #customize(): void {
     this.customized = true;
+    this.hasTemporary = true;
     this.changed = true;
   }
 
@@ -215,19 +184,22 @@ export class ConnectionUses {
     this.volatile ||= volatileFunctions.has(name);
   }
 
-  #notePragma(name: string, argument: string | undefined): void {
-    const hasArgument = argument !== undefined;
-    const isHarmless = harmlessPragmas.has(name);
-    this.ownsWrites ||= ownWritePragmas.has(name);
-    // SQLite ignores this one in a transaction.
-    if (name === 'foreign_keys' && this.#inTransaction) return;
-    if (hasArgument && (writePragmas.has(name) || !isHarmless)) {
-      this.#settings.set(name, argument.replaceAll("'", "''"));
-      this.changed = true;
+  #notePragma(name: string, argument: string | undefined, isOfTemporary: boolean): void {
+    this.pragmaCount++;
+    // `data_version` tells of the writes of other connections.
+    this.ownsWrites ||= writeSettings.has(name) || name === 'data_version';
+    this.analyzes ||= name === 'optimize';
+    this.confirms = argument !== undefined && confirmingPragmas.has(name);
+    if (argument === undefined) return;
+    if (isOfTemporary && (databaseSettings.has(name) || storedPragmas.has(name))) {
+      this.#customize();
+      return;
     }
-    if (name === 'optimize') this.analyzes = true;
-    this.confirms = hasArgument && confirmingPragmas.some((known) => known === name);
-    if (hasArgument && !isHarmless) this.customized = true;
+    // SQLite ignores `foreign_keys` in a transaction.
+    if (!isSetting(name) || (name === 'foreign_keys' && this.#inTransaction())) return;
+    this.settings.set(name, argument);
+    this.changed = true;
+    this.customized ||= !settingsBesideReads.has(name);
   }
 }
 

@@ -1,12 +1,21 @@
 import { DqliteError } from '../base/errors.ts';
+import { firstKeyword } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { MainFile } from '../vfs/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/paged-database.ts';
 import { resultCode } from '../vfs/sqlite-codes.ts';
 import type { Version } from '../vfs/version.ts';
+import type { PragmaAnswer } from '../vfs/vfs.ts';
 import { type Doing, limitError, outOfMemory } from './connection-errors.ts';
-import { PresentedPragmas } from './connection-pragmas.ts';
-import { type ConnectionState, type InParts, readState, writeState } from './connection-state.ts';
+import { type PresentedAnswer, PresentedPragmas } from './connection-pragmas.ts';
+import type { Settings } from './connection-settings.ts';
+import {
+  applySettings,
+  type ConnectionState,
+  type InParts,
+  readState,
+  writeState,
+} from './connection-state.ts';
 import { ConstantStatement, SqliteStatement } from './connection-statement.ts';
 import { ConnectionUses } from './connection-uses.ts';
 import type { Connection, Counts, Prepared } from './engine.ts';
@@ -23,10 +32,13 @@ export class SqliteConnection implements Connection {
   readonly file: MainFile;
   /** The `sqlite3 *`. */
   readonly pointer: number;
-  readonly pragmas = new PresentedPragmas();
-  readonly uses = new ConnectionUses();
+  readonly uses = new ConnectionUses(() => !this.autocommit);
+  readonly rebuiltTables: string[] = [];
   readonly statements = new Set<SqliteStatement>();
   shouldStop: (() => boolean) | undefined;
+  readonly #pragmas = new PresentedPragmas();
+  /** This server's answer to the first pragma of the statement that SQLite compiles. */
+  #firstAnswer: PresentedAnswer | undefined;
   #schemaEpoch: number;
   /** The schema cookie of the head when SQLite last read the schema. */
   #schemaCookie: number;
@@ -56,6 +68,36 @@ export class SqliteConnection implements Connection {
 
   get customized(): boolean {
     return this.uses.customized;
+  }
+
+  get hasTemporary(): boolean {
+    return this.uses.hasTemporary;
+  }
+
+  get settings(): Settings {
+    const { settings } = this.uses;
+    const mayDefer = settings.all.length > 0 && settings.get('defer_foreign_keys') !== undefined;
+    // SQLite switches this setting off at the end of each transaction.
+    if (mayDefer && this.autocommit && !this.holds('PRAGMA defer_foreign_keys')) {
+      settings.delete('defer_foreign_keys');
+    }
+    return settings.all;
+  }
+
+  applySettings(settings: Settings): void {
+    applySettings(this, settings);
+  }
+
+  /** See `SqliteCore.holds`. */
+  holds(sql: string): boolean {
+    return this.#forServer(() => this.core.holds(this, sql));
+  }
+
+  /** See `PresentedPragmas.answer`. */
+  answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined {
+    const answer = this.#pragmas.answer(this.file, name, argument);
+    if (this.uses.pragmaCount === 1) this.#firstAnswer = this.#pragmas.answered;
+    return answer;
   }
 
   get writesAsNew(): boolean {
@@ -117,8 +159,14 @@ export class SqliteConnection implements Connection {
     const { pointer, tail } = compiled;
     if (pointer < 0) throw this.failure('compile');
     if (pointer === 0) return { statement: undefined, tail };
+    const isPragma = this.uses.pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
+    // The pragma of the client is the first one. Others, and those of other statements, come from virtual tables.
+    const answer = isPragma ? this.#firstAnswer : undefined;
+    if (answer !== undefined) this.core.finalize(pointer);
     const statement =
-      this.#presented(pointer, sql.subarray(offset, tail)) ?? new SqliteStatement(this, pointer);
+      answer === undefined
+        ? new SqliteStatement(this, pointer, isPragma)
+        : new ConstantStatement(answer, new Uint8Array(sql.subarray(offset, tail)));
     if (!statement.readOnly && this.#readOnlyFor !== undefined) {
       statement.finalize();
       this.checkWrites();
@@ -131,8 +179,8 @@ export class SqliteConnection implements Connection {
     const { core } = this;
     const start = core.text.place(sql, offset);
     if (start === 0) throw outOfMemory(core);
-    this.pragmas.answered = undefined;
-    this.uses.begin('compile', !this.autocommit);
+    this.#firstAnswer = undefined;
+    this.uses.begin('compile');
     const pointer = core.prepare(this.pointer, start, sql.length - offset + 1);
     return { pointer, tail: offset + core.tail - start };
   }
@@ -241,12 +289,21 @@ export class SqliteConnection implements Connection {
   }
 
   #forgetSchema(): void {
+    const writable = this.uses.settings.get('writable_schema');
+    this.#forServer(() => {
+      this.core.forgetSchema(this);
+      // To forget the schema also ends this setting.
+      if (writable !== undefined) this.core.holds(this, writable);
+    });
+  }
+
+  /** Runs SQL of this server itself. Nothing of it is noted, and the time limit of a client's statement does not stop it. */
+  #forServer<Result>(run: () => Result): Result {
     const { shouldStop } = this;
     this.uses.paused = true;
-    // The time limit of a client's statement must not stop this one.
     this.shouldStop = undefined;
     try {
-      this.core.forgetSchema(this);
+      return run();
     } finally {
       this.shouldStop = shouldStop;
       this.uses.paused = false;
@@ -264,16 +321,5 @@ export class SqliteConnection implements Connection {
     const position = this.core.build.api.sqlite3_error_offset(this.pointer);
     const message = this.core.errorMessage(this.pointer);
     return DqliteError.fromSqlite(code, message, position < 0 ? undefined : position);
-  }
-
-  /** When the compiled statement is a pragma that this server answers: frees it, and returns a statement with the answer. */
-  #presented(pointer: number, sql: Uint8Array): ConstantStatement | undefined {
-    const { answered } = this.pragmas;
-    // More than one column: an EXPLAIN of such a pragma, which SQLite answers.
-    if (answered === undefined || this.core.build.api.sqlite3_column_count(pointer) > 1) {
-      return undefined;
-    }
-    this.core.finalize(pointer);
-    return new ConstantStatement(answered, sql.slice());
   }
 }

@@ -3,11 +3,12 @@ import { type PackedRows, type RowShape, storageClass } from '../protocol/row-wr
 import type { Writer } from '../protocol/words.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/paged-database.ts';
 import type { Version } from '../vfs/version.ts';
+import type { Settings } from './connection-settings.ts';
 import type { ConnectionState, InParts } from './connection-state.ts';
 import type { Circumstances } from './engines/host.ts';
 import type { StatementDetails } from './remote-statement.ts';
 
-export type { Circumstances, ConnectionState, InParts, StatementDetails };
+export type { Circumstances, ConnectionState, InParts, Settings, StatementDetails };
 
 /** SQLite: the interface through which the rest of the server uses it. All calls are synchronous. */
 export interface Engine {
@@ -64,10 +65,18 @@ export interface Connection {
   /** No transaction is open, and no statement is between two rows. */
   readonly idle: boolean;
   /**
-   * A client has changed the connection with a setting, a temporary table or ATTACH. The same SQL text may have another
-   * meaning on other connections. Never becomes false again.
+   * A client has changed the connection with a setting, a temporary table or ATTACH, so that a plain read may have another
+   * answer on other connections. Never becomes false again.
    */
   readonly customized: boolean;
+  /** A client may have made temporary tables or attached databases. Never becomes false again. */
+  readonly hasTemporary: boolean;
+  /** All settings that a client has made. The same array until one changes. */
+  readonly settings: Settings;
+  /** Makes these settings, and keeps the others. */
+  applySettings(settings: Settings): void;
+  /** Tables that were dropped without the actions of foreign keys: see table-rebuild.ts. The caller removes them. */
+  readonly rebuiltTables: string[];
   /** A write has the same effect here as on a new connection, and the client cannot see which of the two has run it. */
   readonly writesAsNew: boolean;
   /** What the client has made of the connection. No transaction may be open. */
@@ -179,6 +188,11 @@ export interface Statement extends ParameterSink {
   readonly analyzes: boolean;
   /** The statement sets a value, and its row (if it has one) only repeats that value: `PRAGMA busy_timeout = 5000`. */
   readonly confirms: boolean;
+  /**
+   * The statement runs again when its transaction does. Not so ATTACH and DETACH, which no rollback undoes, and statements that
+   * only show the connection.
+   */
+  readonly repeats: boolean;
   clearBindings(): void;
   /** Runs the statement up to the next row. Returns true when there is a row, and false at the end. */
   step(): boolean;

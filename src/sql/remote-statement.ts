@@ -8,6 +8,7 @@ export interface StatementDetails {
   readonly readOnly: boolean;
   readonly explains: boolean;
   readonly connectionBound: boolean;
+  readonly analyzes: boolean;
   readonly parameterNames: readonly (string | undefined)[];
   readonly columns: readonly {
     readonly name: string;
@@ -16,9 +17,12 @@ export interface StatementDetails {
 }
 
 export function detailsOf(statement: Statement): StatementDetails {
-  const { columnCount, connectionBound, explains, parameterCount, readOnly } = statement;
+  const { analyzes, columnCount, connectionBound, explains, parameterCount, readOnly } = statement;
   return {
-    ...{ connectionBound, explains, readOnly },
+    analyzes,
+    connectionBound,
+    explains,
+    readOnly,
     parameterNames: Array.from({ length: parameterCount }, (_, i) =>
       statement.parameterName(i + 1),
     ),
@@ -43,6 +47,7 @@ export class RemoteStatement implements Statement {
   readonly volatile = false;
   readonly analyzes = false;
   readonly confirms = false;
+  readonly repeats = false;
 
   constructor(sql: Uint8Array, details: StatementDetails) {
     this.sql = sql;

@@ -1,4 +1,5 @@
 import type { Connection, Statement } from './engine.ts';
+import { isFailedConstraint } from './sqlite-failures.ts';
 
 /**
  * Makes a writing statement undoable. A statement with RETURNING may turn out to be refused after it has written; outside
@@ -12,21 +13,39 @@ export class Savepoint {
     this.#connection = connection;
   }
 
-  /** Runs `work`. What it wrote stays when it returns, and is undone when it throws. All statements must be reset. */
+  /**
+   * Runs `work`. What it wrote stays when it returns, and is undone when it throws. After a failed constraint SQLite has decided
+   * that itself: ON CONFLICT FAIL keeps the earlier rows. All statements must be reset.
+   */
   run<T>(work: () => T): T {
     this.#run('SAVEPOINT dqlited');
+    let result: T;
     try {
-      const result = work();
-      this.#run('RELEASE dqlited');
-      return result;
+      result = work();
     } catch (error) {
-      // After some errors SQLite has already rolled back everything, the savepoint too.
-      if (!this.#connection.autocommit) {
-        this.#run('ROLLBACK TO dqlited');
-        this.#run('RELEASE dqlited');
-      }
+      if (isFailedConstraint(error)) this.#keep();
+      else this.#undo();
       throw error;
     }
+    this.#keep();
+    return result;
+  }
+
+  #keep(): void {
+    // After some errors SQLite has already rolled back everything, the savepoint too.
+    if (this.#connection.autocommit) return;
+    try {
+      this.#run('RELEASE dqlited');
+    } catch (error) {
+      this.#undo();
+      throw error;
+    }
+  }
+
+  #undo(): void {
+    if (this.#connection.autocommit) return;
+    this.#run('ROLLBACK TO dqlited');
+    this.#run('RELEASE dqlited');
   }
 
   #run(sql: string): void {

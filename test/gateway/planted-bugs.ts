@@ -41,7 +41,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
   },
   'an SQL thread sends all rows of a read that has moved': {
     file: 'src/gateway/requests/on-thread.ts',
-    patches: [{ find: 'skip: open.rowsSent }', replace: 'skip: 0 }' }],
+    patches: [{ find: 'sent: open.threads.sent }', replace: 'sent: undefined }' }],
     why: 'the client gets the first rows twice',
     test: 'gateway/sql-threads.test.ts',
   },
@@ -60,7 +60,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     file: 'src/sql/thread/statement-runner.ts',
     patches: [
       {
-        find: 'if (job.state !== undefined) finish(connection.writeState(job.state));',
+        find: 'if (state !== undefined) finish(connection.writeState({ ...state, settings }));',
         replace: '',
       },
     ],

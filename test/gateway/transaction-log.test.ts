@@ -7,14 +7,7 @@ t.test('copies of parameters keep their bytes, also after the transaction has en
   const copies = sizes.map((size, i) => {
     const request = new Uint8Array(size).fill(i + 1);
     const copy = log.copyOf(request);
-    log.add({
-      sql: request,
-      types: copy,
-      values: copy,
-      circumstances: undefined,
-      counts: undefined,
-      failed: false,
-    });
+    log.add({ sql: request, types: copy, values: copy }, true);
     request.fill(0);
     // An SQL thread may still need the statements of a transaction that has moved.
     if (i === 100) log.clear();

@@ -118,9 +118,8 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/sql/thread/statement-runner.ts',
     patches: [
       {
-        find: '      for (const earlier of job.transaction ?? []) repeat(connection, earlier);\n',
-        replace:
-          '      for (const earlier of job.transaction?.slice(0, 1) ?? []) repeat(connection, earlier);\n',
+        find: 'for (const earlier of transaction) repeatStatement(',
+        replace: 'for (const earlier of transaction.slice(0, 1)) repeatStatement(',
       },
     ],
     why: 'a transaction commits without its first writes',

@@ -42,7 +42,6 @@ class Bench {
         sql: Buffer.from(client),
         types: none,
         values: none,
-        skip: 0,
         transaction: undefined,
         state: undefined,
       },

@@ -51,6 +51,7 @@ export const rows: Readonly<Record<string, Row>> = {
   interrupt: { send: request.interrupt(), allowed: accepted },
   newestEntry: { send: request.newestEntry(), allowed: accepted },
   accept: { send: request.accept(0, 0), allowed: accepted },
+  setCounts: { send: frame(3, Buffer.alloc(24), 129), allowed: accepted },
   'open shop': { send: request.open('shop'), allowed: readers, first: true },
   'open payroll': { send: request.open('payroll'), allowed: ['admin'], first: true },
   'open new': { send: request.open('new'), allowed: ['admin'], first: true },

@@ -84,6 +84,7 @@ const needs: {
   describe: 'entry',
   interrupt: 'entry',
   accept: 'entry',
+  setCounts: 'entry',
   finalize: 'entry',
   open: 'database',
   dump: 'database',

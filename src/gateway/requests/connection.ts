@@ -1,9 +1,10 @@
 import { WireError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
-import { openFlag } from '../../protocol/open-flags.ts';
+import { heededFlag, openFlag } from '../../protocol/open-flags.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Session } from '../sessions/session.ts';
+import { ToldState } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
 
 /** WELCOME tells clients this time. Like C servers, this server does not enforce it. */
@@ -45,7 +46,12 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   if (!follows && !session.ready) yield* session.untilReady();
   const format = formatOf(flags);
   session.openDatabase(filename, { follows, format });
-  session.reply({ kind: 'database', database: 0, described: format === 'described' ? 1 : 0 });
+  const isDescribed = format === 'described';
+  const tellsState = isDescribed && (flags & openFlag.toldState) !== 0n;
+  session.toldState = tellsState ? new ToldState() : undefined;
+  const described =
+    (isDescribed ? heededFlag.describedRows : 0) | (tellsState ? heededFlag.toldState : 0);
+  session.reply({ kind: 'database', database: 0, described });
 }
 
 export function accept(session: Session, request: RequestOf<'accept'>): undefined {

@@ -67,7 +67,6 @@ function* runAll(
 ): Steps {
   const { clock } = session.shared;
   let pauseAt = clock.now() + sliceMs;
-  let wrote = false;
   for (let offset = 0; ; ) {
     const { statement, tail } = yield* compile(session, open, sql, offset);
     if (statement === undefined) return;
@@ -78,13 +77,10 @@ function* runAll(
     }
     try {
       yield* run(session, open, statement, cursor, isBlankFrom(sql, tail));
-    } catch (error) {
-      throw wrote ? inDoubt(error) : error;
     } finally {
       if (offset === 0 && tail >= sql.length) open.texts.giveBack(text, statement);
       else statement.finalize();
     }
-    wrote ||= !statement.readOnly;
     offset = tail;
     if (isBlankFrom(sql, offset)) return;
     if (open.threads.held !== undefined) {
@@ -100,7 +96,11 @@ function* runAll(
 /** The same for a session whose transaction is on an SQL thread. */
 function* runAllMoved(session: Session, open: OpenDatabase, text: BoundText): Steps {
   let rest = text;
-  for (;;) {
+  while (!isBlankFrom(rest.sql, 0)) {
+    if (open.threads.held === undefined) {
+      yield* runAll(session, open, rest.sql, undefined, new ParameterCursor(rest));
+      return;
+    }
     const answer = yield* runMoved(session, open, rest, false);
     if (answer === undefined) return;
     const { taken } = answer.done;
@@ -109,21 +109,7 @@ function* runAllMoved(session: Session, open: OpenDatabase, text: BoundText): St
       types: rest.types.subarray(taken.types),
       values: rest.values.subarray(taken.values),
     };
-    if (isBlankFrom(rest.sql, 0)) return;
-    if (open.threads.held === undefined) {
-      yield* runAll(session, open, rest.sql, undefined, new ParameterCursor(rest));
-      return;
-    }
   }
-}
-
-/**
- * After an earlier statement of the text has written, `notLeader` would be wrong: clients send the whole text again when
- * they are told that it was not executed.
- */
-function inDoubt(error: unknown): unknown {
-  const refused = error instanceof DqliteError && error.code === 'notLeader';
-  return refused ? DqliteError.of('leadershipLost') : error;
 }
 
 /** Runs a statement when it may begin, here or on an SQL thread. */
@@ -166,10 +152,10 @@ function runHere(
     const undoable = statement.columnCount > 0 && !statement.readOnly;
     if (undoable) open.savepoint.run(() => stepWithoutRows(statement));
     else stepWithoutRows(statement);
-    open.threads.ran(statement, cursor);
+    open.threads.ran(statement, cursor.bound, false);
   } catch (error) {
     open.threads.stopped(error, open.lent.writer);
-    if (error instanceof DqliteError) open.threads.failed(statement, cursor);
+    open.threads.failed(statement, cursor.bound, false, error);
     throw error;
   } finally {
     open.end(statement);

@@ -23,7 +23,7 @@ import { exec, execSql } from './execute.ts';
 import { join } from './join.ts';
 import { load } from './load.ts';
 import { query, querySql } from './query.ts';
-import { inspect, run } from './run.ts';
+import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
 import { finalize, prepare } from './statements.ts';
 
@@ -52,6 +52,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   interrupt,
   run,
   inspect,
+  setCounts,
   connect,
   add,
   join,

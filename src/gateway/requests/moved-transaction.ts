@@ -1,3 +1,5 @@
+import { DqliteError } from '../../base/errors.ts';
+import { firstKeyword } from '../../base/sql-kinds.ts';
 import type { BoundText } from '../../sql/thread/messages.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
@@ -15,6 +17,7 @@ type Wanted = 'stream' | 'rows' | 'counts' | 'details';
 /**
  * Moves the open explicit transaction to an SQL thread, because this statement is too long for the main thread. The thread runs
  * the transaction again up to the statement. Undefined: the rows are sent.
+ * @throws DqliteError `notRepeated` when the transaction is lost on the way, or the failure of the statement
  */
 export function* moveTransaction(
   session: Session,
@@ -22,21 +25,45 @@ export function* moveTransaction(
   text: BoundText,
   wanted: Wanted,
 ): Steps<ThreadAnswer | undefined> {
-  const chosen = open.connection.version;
-  const version = chosen ?? open.head;
-  const unpin = open.pin(version);
+  const { sent } = open.threads;
+  const answer = yield* repeatOnThread(session, open, text);
+  if (wanted === 'details') return answer;
+  const how = { ...howFor(wanted), sent: wanted === 'stream' ? sent : undefined };
+  return yield* finish(session, open, open.threads.next(text, how), wanted);
+}
+
+/**
+ * The first half of a move: a thread repeats the transaction, and compiles the statement. The client's INTERRUPT is meant for
+ * the statement alone, so it does not stop this half.
+ */
+function* repeatOnThread(
+  session: Session,
+  open: OpenDatabase,
+  text: BoundText,
+): Steps<ThreadAnswer> {
+  const { connection, threads } = open;
+  const chosen = threads.version;
+  let unpin: (() => void) | undefined;
+  let running: ThreadStatement | undefined;
   try {
     // The main thread may have stopped a write before SQLite could compare the versions.
     if (open.holdsLock) open.writeAccess.checkUnchanged(chosen);
+    const version = chosen ?? open.head;
+    unpin = open.pin(version);
     open.rollBackHere();
-    const skip = wanted === 'stream' ? open.rowsSent : 0;
     const state = yield* stateOf(session, open);
-    const how = { ...howFor(wanted), skip };
-    const running = open.threads.hold(text, version, chosen !== undefined, state, how);
-    return yield* finish(session, open, running, wanted);
+    running = threads.hold(text.sql, version, chosen !== undefined, state);
+    const done = yield* nextMessage(session, open, running, false);
+    if (done.type !== 'done') throw DqliteError.of('engineRestarted');
+    return { done, rows: undefined };
+  } catch (error) {
+    const isOpen = running?.open ?? !connection.autocommit;
+    throw isOpen ? error : lostOnTheWay(open, error);
   } finally {
-    unpin();
-    if (open.threads.held === undefined) open.releaseLock();
+    unpin?.();
+    if (running?.open === true) threads.moves = false;
+    else if (connection.autocommit) open.releaseMoved();
+    else open.releaseLock();
   }
 }
 
@@ -47,12 +74,14 @@ export function* runMoved(
   text: BoundText,
   wantsRows: boolean,
 ): Steps<ThreadAnswer | undefined> {
-  const word = firstWord(text.sql);
-  yield* open.beginMoved(mayWrite(word, text.sql));
-  const rows = readingWords.has(word) ? 'stream' : 'rows';
+  const effect =
+    effects.get(firstKeyword(text.sql)) ?? (yield* compiledEffect(session, open, text));
+  yield* open.beginMoved(effect === 'writes');
+  const rows = effect === 'reads' ? 'stream' : 'rows';
   const wanted = wantsRows ? rows : 'counts';
   const goesOn = wanted === 'counts' && open.holdsLock;
-  const running = open.threads.next(text, { ...howFor(wanted), skip: 0, goesOn });
+  open.threads.forgetStart();
+  const running = open.threads.next(text, { ...howFor(wanted), goesOn });
   return yield* finish(session, open, running, wanted);
 }
 
@@ -63,7 +92,7 @@ export function* inspectMoved(
   text: BoundText,
 ): Steps<ThreadAnswer | undefined> {
   yield* open.beginMoved(false);
-  const running = open.threads.next(text, { ...howFor('details'), skip: 0 });
+  const running = open.threads.next(text, howFor('details'));
   return yield* finish(session, open, running, 'details');
 }
 
@@ -78,12 +107,22 @@ function* finish(
   running: ThreadStatement,
   wanted: Wanted,
 ): Steps<ThreadAnswer | undefined> {
+  // A read never ends a transaction in SQLite. Here it does when it ends with its thread, and the client has to hear of that.
+  const onlyReads = wanted === 'stream' || wanted === 'details';
   try {
     if (wanted !== 'stream') return yield* answerOf(session, open, running);
     yield* sendRows(session, open, running);
     // After an INTERRUPT: the next statement can only begin when this one has ended.
     while (running.running) yield* untilNext(session, open, running);
+    if (!running.open)
+      open.rolledBackBy = DqliteError.of('notRepeated', 'a query did not stop in time');
     return undefined;
+  } catch (error) {
+    if (error instanceof DqliteError && error.code === 'notRepeated') {
+      open.releaseMoved();
+      throw lostOnTheWay(open, error);
+    }
+    throw onlyReads && !running.open ? lostOnTheWay(open, error) : error;
   } finally {
     if (!running.open) open.releaseMoved();
   }
@@ -97,32 +136,39 @@ function* untilNext(session: Session, open: OpenDatabase, running: ThreadStateme
   }
 }
 
-/** Statements that only read. */
-const readingWords: ReadonlySet<string> = new Set(['select', 'values', 'explain', 'pragma']);
-/** Statements that need no write lock of their own. */
-const controlWords: ReadonlySet<string> = new Set([
-  ...['commit', 'end', 'release', 'rollback', 'savepoint'],
-]);
-
-/** Pragmas that change the database. The first ones only read when they get no value. */
-const writingPragmas =
-  /(user_version|application_id|schema_version|auto_vacuum)\s*[=(]|incremental_vacuum|optimize|delete_database/i;
-
-/** Whether a statement may need the write lock. The first word tells it for most of them. */
-function mayWrite(word: string, sql: Uint8Array): boolean {
-  const text = () => Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1');
-  // In a transaction it fails, but SQLite first takes the write lock for it.
-  if (word === 'begin') return /begin\s+(immediate|exclusive)/i.test(text());
-  if (controlWords.has(word)) return false;
-  if (word === 'pragma') return writingPragmas.test(text());
-  if (word === 'with') return /insert|update|delete|replace/i.test(text());
-  return !readingWords.has(word);
+/** The error for a client whose transaction is gone, although `cause` alone would let it think that only a statement has failed. */
+function lostOnTheWay(open: OpenDatabase, cause: unknown): unknown {
+  // These errors say that the client has to open the database again.
+  if (!(cause instanceof DqliteError) || open.lost || cause.code === 'engineRestarted')
+    return cause;
+  if (cause.code !== 'notRepeated') return DqliteError.of('notRepeated', cause.message);
+  open.threads.movesEarly = true;
+  return cause;
 }
 
-function firstWord(sql: Uint8Array): string {
-  const text = Buffer.from(sql.buffer, sql.byteOffset, Math.min(sql.length, 1000));
-  return (
-    /^(?:\s|--.*\n|\/\*[\s\S]*?\*\/)*([a-z]+)/i.exec(text.toString('latin1'))?.[1]?.toLowerCase() ??
-    ''
-  );
+/** `reads`: the statement has rows, and changes nothing. `writes`: it needs the write lock. `controls`: neither. */
+type Effect = 'reads' | 'writes' | 'controls';
+
+/** The first keywords that leave no doubt. They save a question to the thread. */
+const effects = new Map<string, Effect>([
+  ['SELECT', 'reads'],
+  ['VALUES', 'reads'],
+  ['INSERT', 'writes'],
+  ['REPLACE', 'writes'],
+  ['UPDATE', 'writes'],
+  ['DELETE', 'writes'],
+  ['COMMIT', 'controls'],
+  ['END', 'controls'],
+  ['ROLLBACK', 'controls'],
+  ['SAVEPOINT', 'controls'],
+  ['RELEASE', 'controls'],
+]);
+
+/** Asks SQLite on the thread what the first statement of a text does. */
+function* compiledEffect(session: Session, open: OpenDatabase, text: BoundText): Steps<Effect> {
+  const details = (yield* inspectMoved(session, open, text))?.done.details;
+  if (details === undefined) throw DqliteError.of('engineRestarted');
+  // PRAGMA optimize decides only while it runs whether it writes.
+  if (!details.readOnly || details.analyzes) return 'writes';
+  return details.columns.length > 0 ? 'reads' : 'controls';
 }

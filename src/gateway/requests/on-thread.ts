@@ -1,6 +1,6 @@
-import { DqliteError } from '../../base/errors.ts';
+import { DqliteError, type ErrorName } from '../../base/errors.ts';
 import type { ConnectionState, InParts } from '../../sql/engine.ts';
-import type { BoundText, FromSqlThread } from '../../sql/thread/messages.ts';
+import type { BoundText, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/version.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
@@ -24,7 +24,7 @@ export function* readOnThread(
   text: BoundText,
   version: Version,
 ): Steps {
-  const how = { kind: 'read', rows: true, skip: open.rowsSent } as const;
+  const how = { kind: 'read', rows: true, sent: open.threads.sent } as const;
   const state = yield* stateOf(session, open);
   yield* sendRows(session, open, open.threads.run(text, version, state, how));
 }
@@ -37,7 +37,7 @@ export function* inspectOnThread(
 ): Steps<ThreadAnswer> {
   const state = yield* stateOf(session, open);
   const { head } = open;
-  const running = open.threads.run(text, head, state, { kind: 'inspect', rows: false, skip: 0 });
+  const running = open.threads.run(text, head, state, { kind: 'inspect', rows: false });
   try {
     // Only a client that is told about the schema has to wait until it is committed.
     open.dependOn(head.number);
@@ -49,15 +49,19 @@ export function* inspectOnThread(
 
 /** What the client has made of its SQL connection. Large temporary tables take several turns. */
 export function stateOf(session: Session, open: OpenDatabase): Steps<ConnectionState> {
-  return inTurns(session, open.connection.readState());
+  return inTurns(session, open.connection.readState(), 'notLeader');
 }
 
-function* inTurns<Result>(session: Session, work: InParts<Result>): Steps<Result> {
+function* inTurns<Result>(
+  session: Session,
+  work: InParts<Result>,
+  ifLost: ErrorName,
+): Steps<Result> {
   try {
     for (;;) {
       const part = work.next();
       if (part.done === true) return part.value;
-      yield* session.letOthersRun('notLeader');
+      yield* session.letOthersRun(ifLost);
     }
   } finally {
     work.return(undefined as never);
@@ -95,8 +99,11 @@ export function* resultOf(
 /** Publishes what a statement has committed, and takes over what it has made of the session. */
 export function* accept(session: Session, open: OpenDatabase, { done }: ThreadAnswer): Steps {
   yield* open.takeOver(done);
-  const { state } = done;
-  if (state !== undefined) yield* inTurns(session, open.connection.writeState(state));
+  const { failure, state } = done;
+  // The statement is committed by now.
+  if (state !== undefined)
+    yield* inTurns(session, open.connection.writeState(state), 'leadershipLost');
+  if (failure !== undefined) throw errorOf(session, failure);
 }
 
 /** Sends the rows of a statement while the thread makes them, until the client wants no more. */
@@ -120,19 +127,26 @@ export function* sendRows(session: Session, open: OpenDatabase, running: ThreadS
   }
 }
 
-/** The next message of the thread. @throws DqliteError the failure of the statement, or `notLeader` */
+/**
+ * The next message of the thread.
+ * @param heedsClient the client's INTERRUPT stops the statement. An operator always can
+ * @throws DqliteError the failure of the statement, or `notLeader`
+ */
 export function* nextMessage(
   session: Session,
   open: OpenDatabase,
   running: ThreadStatement,
+  heedsClient = true,
 ): Steps<FromSqlThread> {
   const { clock, limits } = session.shared;
   // An INTERRUPT may have come while the main thread ran the statement. Before `take`: a statement that has no thread yet fails
   // at once, and nobody would end a wait that begins after that.
-  if (session.input.interrupted) running.interrupt();
+  if (heedsClient && session.input.interrupted) running.interrupt();
   let message = running.take();
   while (message === undefined) {
-    session.onInterrupt = () => running.interrupt();
+    session.onInterrupt = () => {
+      if (heedsClient || !session.input.interrupted) running.interrupt();
+    };
     const deadline = new ThreadDeadline(clock, limits.statementTimeoutMs, running);
     try {
       yield* session.task.pause((waiter) => running.wait(waiter), 'notLeader');
@@ -144,8 +158,13 @@ export function* nextMessage(
   }
   if (message.type !== 'rows') open.ranThere(message);
   if (message.type !== 'failed') return message;
-  if (session.ranBytes !== undefined) session.ranBytes += message.taken;
+  const error = errorOf(session, message);
   if (message.counts !== undefined) open.connection.setCounts(message.counts);
-  if (running.stoppedBy !== undefined) throw DqliteError.of(running.stoppedBy);
-  throw DqliteError.restored(message.code, message.wire, message.message, message.position);
+  throw running.stoppedBy === undefined ? error : DqliteError.of(running.stoppedBy);
+}
+
+/** The error of a statement on a thread. A script has come as far as that statement. */
+function errorOf(session: Session, { code, message, position, taken, wire }: Reason): DqliteError {
+  if (session.ranBytes !== undefined) session.ranBytes += taken;
+  return DqliteError.restored(code, wire, message, position);
 }

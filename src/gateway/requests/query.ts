@@ -172,13 +172,14 @@ function rowsOfWriteHere(
     open.threads.check(statement);
     const { maxReturningBytes } = session.shared.limits;
     let rows: Buffer | undefined;
-    if (statement.columnCount === 0) statement.step();
+    // PRAGMA incremental_vacuum has no columns, and makes a step for each page.
+    if (statement.columnCount === 0) while (statement.step());
     else rows = open.savepoint.run(() => heldRows(open, statement, maxReturningBytes));
-    open.threads.ran(statement, cursor);
+    open.threads.ran(statement, parameters, true);
     return rows;
   } catch (error) {
     open.threads.stopped(error, open.lent.writer);
-    if (error instanceof DqliteError) open.threads.failed(statement, cursor);
+    open.threads.failed(statement, parameters, true, error);
     throw error;
   } finally {
     open.end(statement);

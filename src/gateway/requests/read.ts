@@ -92,6 +92,7 @@ export function beginRead(session: Session, open: OpenDatabase, read: Read): Beg
   let rest: Rest | undefined;
   try {
     new ParameterCursor(parameters).bind(statement, statement.parameterCount, true);
+    if (reader === undefined) open.threads.check(statement);
     // The first step chooses the version that is read. The columns are known only then: the schema may have changed.
     const more = firstStep(read);
     if (more === undefined) return 'refused';
@@ -99,6 +100,7 @@ export function beginRead(session: Session, open: OpenDatabase, read: Read): Beg
     else {
       const rows = new RowWriter(session.writer, statement, open.format);
       if (writeBatch(rows, more, open) === 'part') rest = { kind: 'part', rows };
+      else if (reader === undefined) open.threads.ran(statement, parameters, true);
     }
   } catch (error) {
     const text = textToMove(session, open, read, error);
@@ -146,13 +148,14 @@ export function* finishRead(
           if (reader !== undefined) reader.paused = true;
           open.threads.rest(connection);
           yield* session.sendPart('interrupted');
-          if (session.input.interrupted) return true;
+          if (session.input.interrupted) break;
           // Other sessions have changed the time and the random numbers since. A thread repeats those of the first rows.
           if (statement.volatile && version !== undefined) throw new MustMove('it sees the time');
           open.running.start(version !== undefined);
         }
         end = writeBatch(rows, undefined, open);
       }
+      if (reader === undefined) open.threads.ran(statement, read.parameters, true);
     } catch (error) {
       moved = textToMove(session, open, read, error);
     } finally {
@@ -215,6 +218,7 @@ function textToMove(
   if (open.threads.stopped(error, reader?.connection ?? open.connection)) {
     return { sql: statement.sql, ...parameters };
   }
+  if (reader === undefined) open.threads.failed(statement, parameters, true, error);
   if (!(session.input.interrupted && isInterrupt(error))) throw error;
   return undefined;
 }
@@ -238,6 +242,6 @@ export function writeBatch(
     throw error;
   }
   open.rowsSent += rows.rowCount;
-  rows.end(end);
+  rows.end(end, open.threads.digestFor(end));
   return end;
 }

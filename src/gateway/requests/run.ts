@@ -14,7 +14,9 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
   const before = connection.counts().totalChanges;
   const steps = querySql(session, { ...request, kind: 'querySql', schema: 1 });
   if (steps !== undefined) yield* steps;
-  const { changes, lastInsertRowid, totalChanges } = connection.counts();
+  const counts = connection.counts();
+  const { changes, lastInsertRowid, totalChanges } = counts;
+  session.tellState(counts);
   session.reply({
     kind: 'ran',
     lastInsertId: lastInsertRowid,
@@ -23,6 +25,13 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
     ...stateOf(open),
     index: session.shared.machine.appliedIndex,
   });
+}
+
+export function setCounts(session: Session, counts: RequestOf<'setCounts'>): undefined {
+  // A session that has lost its database says so with the next statement.
+  session.open?.connection.setCounts(counts);
+  if (session.toldState !== undefined) session.toldState.counts = counts;
+  session.reply({ kind: 'empty', unused: 0n });
 }
 
 /** Describes the first statement of a text, and does not run it. */
@@ -36,6 +45,8 @@ export function* inspect(session: Session, { database, sql }: RequestOf<'inspect
   statement.finalize();
   // The schema may come from a transaction that is not committed yet.
   if (!open.mayAnswer) yield* open.conditions.untilMet();
+  // SQLite makes most settings when it compiles them.
+  session.tellState();
   const flags = { readOnly: readOnly ? 1 : 0, explains: explains ? 1 : 0 };
   session.reply({ kind: 'statementDetails', tail, ...flags, parameters, columns });
 }

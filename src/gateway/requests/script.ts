@@ -30,6 +30,8 @@ export function* script(session: Session, { database, sql }: RequestOf<'script'>
     while (!isBlankFrom(sql, taken) && clock.now() < answerAt) {
       taken = yield* runNext(session, open, sql, taken);
       session.ranBytes = taken;
+      // The answer says that the statements up to here have run.
+      open.hasProposed = false;
       if (clock.now() < pauseAt) continue;
       yield* session.letOthersRun('notLeader');
       pauseAt = clock.now() + sliceMs;

@@ -60,7 +60,7 @@ function* writeInTurn(write: Write): Steps<ThreadAnswer> {
 /** The session has the write lock. */
 function* writeAlone({ open, rows, session, text }: Write): Steps<ThreadAnswer> {
   const state = yield* stateOf(session, open);
-  const running = open.threads.run(text, open.head, state, { kind: 'write', rows, skip: 0 });
+  const running = open.threads.run(text, open.head, state, { kind: 'write', rows });
   try {
     return yield* answerOf(session, open, running);
   } finally {
@@ -101,7 +101,7 @@ function* resultBeside(write: Write): Steps<BesideResult | undefined> {
   const { open, rows, session, text } = write;
   const counts = open.connection.counts();
   const state = yield* stateOf(session, open);
-  const how = { kind: 'write', rows, skip: 0, isBeside: true } as const;
+  const how = { kind: 'write', rows, isBeside: true } as const;
   const running = open.threads.run(text, open.head, state, how);
   const watch = new LockWatch(write, running);
   try {

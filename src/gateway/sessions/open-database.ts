@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Term } from '../../base/ids.ts';
+import { textOfName } from '../../protocol/kinds.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Connection, Engine, Prepared, Statement } from '../../sql/engine.ts';
 import type { Replica } from '../../sql/replica.ts';
@@ -43,11 +44,13 @@ export class OpenDatabase implements ReadUser, WriteUser {
   /** This server follows, and the session only reads. */
   readonly follows: boolean;
   /** The open transaction was rolled back, for this reason. The client has not been told yet. */
-  rolledBackBy: 'transactionExpired' | 'transactionKilled' | undefined;
+  rolledBackBy: DqliteError | undefined;
   /** Rows that the present request has sent. */
   rowsSent = 0;
   /** The present request has a statement that may write. */
   writes = false;
+  /** The present request has proposed a transaction, so the client must not hear that the request was not executed. */
+  hasProposed = false;
   readonly #shared: Shared;
   readonly #trace: RequestTrace | undefined;
   readonly #term: Term | undefined;
@@ -166,6 +169,7 @@ export class OpenDatabase implements ReadUser, WriteUser {
     this.running.reset();
     this.rowsSent = 0;
     this.writes = false;
+    this.hasProposed = false;
   }
 
   /**
@@ -227,10 +231,15 @@ export class OpenDatabase implements ReadUser, WriteUser {
   }
 
   /** A statement has ended on an SQL thread: takes over its counts, and makes the pages that it has committed the head. */
-  *takeOver({ counts, written }: ThreadResult): Steps {
+  *takeOver({ counts, rebuiltTables = [], written }: ThreadResult): Steps {
     const { database } = this.#replica;
     if (written !== undefined) yield* this.publish(publishWritten(database, written), written);
     this.connection.setCounts(counts);
+    this.#tellRebuilt(rebuiltTables);
+  }
+
+  #tellRebuilt(tables: readonly string[]): void {
+    for (const table of tables) this.#shared.onTableRebuilt?.(textOfName(this.name), table);
   }
 
   /** Makes a new head of the database, and proposes its transactions. See `WriteAccess.publish`. */
@@ -240,9 +249,10 @@ export class OpenDatabase implements ReadUser, WriteUser {
   }
 
   /** A statement has ended on an SQL thread. When it belongs to a transaction that has not written, others may write. */
-  ranThere({ hasVersion, open, writing }: ThreadEnd): void {
-    this.threads.ranThere(hasVersion);
-    if (open && !writing) this.writeAccess.keepLock(false);
+  ranThere(end: ThreadEnd): void {
+    this.threads.ranThere(end);
+    // A write that moves keeps its lock while the thread repeats the transaction.
+    if (end.open && !end.writing && !this.threads.moves) this.writeAccess.keepLock(false);
   }
 
   /** Releases the write lock that a statement on an SQL thread needed. */
@@ -275,6 +285,7 @@ export class OpenDatabase implements ReadUser, WriteUser {
   /** The transaction on an SQL thread has ended, or is rolled back now. */
   releaseMoved(): void {
     this.threads.release();
+    this.threads.log.clear();
     this.releaseLock();
   }
 
@@ -293,6 +304,8 @@ export class OpenDatabase implements ReadUser, WriteUser {
       // Also when the engine has failed: the transactions that it published are part of the database's history.
       this.#proposeCaptured(this.lent.writer);
       this.lent.giveBackWriter();
+      const { rebuiltTables } = this.connection;
+      if (rebuiltTables.length > 0) this.#tellRebuilt(rebuiltTables.splice(0));
       // An explicit transaction that moves to an SQL thread keeps the lock. A single write gives it back there.
       if (!this.threads.moves) this.writeAccess.keepLock(this.connection.writing);
       this.connection.confined = false;
@@ -318,7 +331,7 @@ export class OpenDatabase implements ReadUser, WriteUser {
 
   /** Rolls back the open transaction. The next request of the client fails with `reason`. */
   expire(reason: 'transactionExpired' | 'transactionKilled'): void {
-    this.rolledBackBy = reason;
+    this.rolledBackBy = DqliteError.of(reason);
     this.#endTransaction();
   }
 
@@ -368,6 +381,7 @@ export class OpenDatabase implements ReadUser, WriteUser {
 
   #propose(transaction: SpeculativeTransaction, command?: Uint8Array): void {
     this.#shared.machine.submit(transaction, this.#trace?.name, command);
+    this.hasProposed = true;
     this.conditions.dependOnOwn(transaction.version);
     if (this.#analyzes) this.#connections.analyzed(transaction.version);
     this.#analyzes = false;

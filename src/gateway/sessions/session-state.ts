@@ -1,8 +1,44 @@
+import type { ResponseOf } from '../../protocol/responses.ts';
+import { isOnlyCompiled } from '../../sql/connection-settings.ts';
+import type { Connection, Counts, Settings } from '../../sql/engine.ts';
 import type { OpenDatabase } from './open-database.ts';
 
 /** What a session holds that another one would lack, as `ran` and `locatedFailure` tell it. */
 export function stateOf(open: OpenDatabase | undefined) {
   if (open === undefined) return { inTransaction: 0, bound: 0 };
-  const isBound = open.connection.customized || open.threads.held !== undefined;
+  const { customized, settings } = open.connection;
+  const isBound = customized || settings.length > 0;
   return { inTransaction: open.inTransaction ? 1 : 0, bound: isBound ? 1 : 0 };
+}
+
+/** What a client with the flag `toldState` knows of its session. */
+export class ToldState {
+  counts: Counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };
+  #settings: Settings | undefined;
+  #hasTemporary = false;
+
+  /** The message that brings the client up to date. Undefined: nothing has changed. */
+  update(connection: Connection, counts: Counts): ResponseOf<'sessionState'> | undefined {
+    const { hasTemporary, settings } = connection;
+    const { changes, lastInsertRowid, totalChanges } = counts;
+    const isKnown =
+      changes === this.counts.changes &&
+      totalChanges === this.counts.totalChanges &&
+      lastInsertRowid === this.counts.lastInsertRowid &&
+      hasTemporary === this.#hasTemporary &&
+      (this.#settings === undefined ? settings.length === 0 : settings === this.#settings);
+    if (isKnown) return undefined;
+    this.counts = counts;
+    this.#settings = settings;
+    this.#hasTemporary = hasTemporary;
+    const irreplaceable = hasTemporary || settings.some(isOnlyCompiled) ? 1 : 0;
+    return {
+      kind: 'sessionState',
+      changes,
+      totalChanges,
+      lastInsertRowid,
+      irreplaceable,
+      settings,
+    };
+  }
 }

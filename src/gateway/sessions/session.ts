@@ -4,7 +4,7 @@ import { textOfName } from '../../protocol/kinds.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Writer } from '../../protocol/words.ts';
-import { EngineBroken } from '../../sql/engine.ts';
+import { type Counts, EngineBroken } from '../../sql/engine.ts';
 import {
   type AuditEvent,
   checkDatabase,
@@ -27,7 +27,7 @@ import { OpenDatabase } from './open-database.ts';
 import type { OpenOptions } from './open-options.ts';
 import { PhaseClock } from './phase-clock.ts';
 import type { RequestTrace } from './request-trace.ts';
-import { stateOf } from './session-state.ts';
+import { stateOf, type ToldState } from './session-state.ts';
 import type { Shared } from './shared.ts';
 import { TransactionWatch } from './transaction-watch.ts';
 
@@ -59,6 +59,8 @@ export class Session implements MemoryHolder {
   onInterrupt: (() => void) | undefined;
   /** How new the data must be that the client reads here while this server follows. */
   accepted = newest;
+  /** Undefined: the client has not asked for `sessionState`. */
+  toldState: ToldState | undefined;
   /** Memory of the request under way, when it had to wait. */
   requestBytes = 0;
   /** How many bytes of the script under way have run. Undefined: the request is no script. */
@@ -169,13 +171,13 @@ export class Session implements MemoryHolder {
     return open;
   }
 
-  /** The same for a request that runs SQL. @throws DqliteError `noDatabase`, `transactionExpired`, `transactionKilled` */
+  /** The same for a request that runs SQL. @throws DqliteError `noDatabase`, or why the transaction was rolled back */
   databaseForSql(id: number | bigint): OpenDatabase {
     const open = this.database(id);
     const { rolledBackBy } = open;
     if (rolledBackBy !== undefined) {
       open.rolledBackBy = undefined;
-      throw DqliteError.of(rolledBackBy);
+      throw rolledBackBy;
     }
     return open;
   }
@@ -237,6 +239,14 @@ export class Session implements MemoryHolder {
   reply(response: Response): void {
     this.trace?.replies(response);
     this.answers.write(response);
+  }
+
+  /** Tells a client that has asked for it how the counts and the settings have changed. Call it before the last message of an answer. */
+  tellState(counts?: Counts): void {
+    const open = this.#database;
+    if (open === undefined || this.toldState === undefined || open.engine.broken) return;
+    const state = this.toldState.update(open.connection, counts ?? open.connection.counts());
+    if (state !== undefined) this.answers.write(state);
   }
 
   /** Lets other sessions run. When leadership is lost meanwhile, the request fails with `ifLost`. */
@@ -332,6 +342,7 @@ export class Session implements MemoryHolder {
       this.reply({ kind: 'scriptRan', taken: this.ranBytes, code: wire, message });
       this.ranBytes = undefined;
     } else if (this.#describes) {
+      this.tellState();
       const state = stateOf(this.#database);
       const at = BigInt(position ?? -1);
       this.reply({ kind: 'locatedFailure', code: wire, position: at, ...state, message });

@@ -41,6 +41,8 @@ export interface SharedParts {
   readonly longWork?: LongWork | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
   readonly onSlowStatement: (statement: SlowStatement) => void;
+  /** Called for a table that was dropped without the actions of foreign keys, because a tool rebuilds it. */
+  readonly onTableRebuilt?: (database: string, table: string) => void;
   readonly onAudit?: (event: AuditEvent) => void;
   /** The identity of a user for whom another server speaks. Without this function it may do everything. */
   readonly identify?: (user: string) => Identity;
@@ -70,6 +72,7 @@ export class Shared {
   readonly sqlThreads: SqlThreads | undefined;
   readonly longWork: LongWork | undefined;
   readonly onSlowStatement: (statement: SlowStatement) => void;
+  readonly onTableRebuilt: SharedParts['onTableRebuilt'];
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
   readonly logIn: SharedParts['logIn'];
@@ -100,6 +103,7 @@ export class Shared {
     this.sqlThreads = parts.sqlThreads;
     this.longWork = parts.longWork;
     this.onSlowStatement = parts.onSlowStatement;
+    this.onTableRebuilt = parts.onTableRebuilt;
     this.onAudit = parts.onAudit;
     this.logIn = parts.logIn;
     this.identify = parts.identify ?? ((name) => ({ name, proof: 'server', rights: undefined }));

@@ -1,17 +1,19 @@
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import type { ParameterCursor, ParameterSink } from '../../protocol/parameters.ts';
+import {
+  noParameters,
+  type ParameterCursor,
+  type ParameterSink,
+  type Parameters,
+} from '../../protocol/parameters.ts';
+import { RowDigest, type SeenRows } from '../../protocol/row-digest.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
-import type {
-  Circumstances,
-  Connection,
-  ConnectionState,
-  Counts,
-  Statement,
-} from '../../sql/engine.ts';
+import { outlastsTransaction } from '../../sql/connection-settings.ts';
+import type { Connection, ConnectionState, Statement } from '../../sql/engine.ts';
 import { MustMove } from '../../sql/remote-statement.ts';
+import { isDeterministic } from '../../sql/sqlite-failures.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
-import type { BoundText, FromSqlThread } from '../../sql/thread/messages.ts';
+import type { BoundText, FromSqlThread, Preconditions } from '../../sql/thread/messages.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Database } from '../../vfs/database.ts';
 import type { Version } from '../../vfs/version.ts';
@@ -21,7 +23,7 @@ import { TransactionLog } from '../statements/transaction-log.ts';
 /** What a statement on an SQL thread has changed. */
 export type ThreadResult = Pick<
   Extract<FromSqlThread, { readonly type: 'done' }>,
-  'counts' | 'written'
+  'counts' | 'written' | 'rebuiltTables'
 >;
 
 /** What the thread access of one session is made of. */
@@ -42,11 +44,11 @@ export interface ThreadAccessParts {
 /** What a statement on an SQL thread has left behind. */
 export type ThreadEnd = Pick<
   Extract<FromSqlThread, { readonly type: 'done' }>,
-  'hasVersion' | 'open' | 'writing'
+  'hasVersion' | 'open' | 'writing' | 'settings'
 >;
 
 /** How a statement runs on a thread. */
-export type ThreadRun = Pick<LongStatement, 'kind' | 'rows' | 'skip' | 'goesOn' | 'isBeside'>;
+export type ThreadRun = Pick<LongStatement, 'kind' | 'rows' | 'sent' | 'goesOn' | 'isBeside'>;
 
 /** A statement with longer values runs on a thread from the beginning: 8 MiB would hold up everybody for 20 ms and more. */
 const mostValueBytesHere = 512 * 1024;
@@ -77,6 +79,8 @@ export class ThreadAccess {
   fetchedSlot = 0;
   /** The next statement does not stop when a page is not in memory. */
   waitsForDisk = false;
+  /** The last transaction could not be repeated. The next one moves before its first write, when there is nothing to repeat. */
+  movesEarly = false;
   /** The statements of the transaction that is open on the main thread. */
   readonly log = new TransactionLog();
   readonly #parts: ThreadAccessParts;
@@ -85,10 +89,12 @@ export class ThreadAccess {
   #heldVersion: Version | undefined;
   /** The transaction had chosen its version before it moved. */
   #hadVersion = false;
-  /** Of the running statement, when it may have to run again with the same result. */
-  #circumstances: Circumstances | undefined;
-  /** Before the running statement, when its result depends on them. */
-  #counts: Counts | undefined;
+  /** The version that the transaction on the main thread saw when the running statement began. */
+  #versionBefore: Version | undefined;
+  /** Of the running statement. Undefined for a plain read outside of a transaction, whose result depends on none of them. */
+  #preconditions: Preconditions | undefined;
+  /** The rows that the running statement has made for the client. */
+  readonly #rows = new RowDigest();
 
   constructor(parts: ThreadAccessParts) {
     this.#parts = parts;
@@ -121,10 +127,43 @@ export class ThreadAccess {
     const canStop = canMove && (statement.readOnly || own.autocommit);
     connection.leavesForPages = canStop && !this.waitsForDisk;
     this.waitsForDisk = false;
-    // Default values can be random, too, and only writes that the client has seen must be the same again.
-    const repeats = statement.volatile || !(statement.readOnly || own.autocommit);
-    this.#circumstances = canMove && repeats ? connection.fixCircumstances() : undefined;
-    this.#counts = canMove && statement.connectionBound ? own.counts() : undefined;
+    this.#rows.reset();
+    this.#versionBefore = own.version;
+    this.#preconditions = this.#preconditionsOf(statement, connection);
+  }
+
+  #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
+    const { connection, sqlThreads } = this.#parts;
+    const { connectionBound, controls, readOnly, volatile } = statement;
+    const inTransaction = !this.log.isEmpty;
+    const isPlainRead = readOnly && !(inTransaction || controls || connectionBound || volatile);
+    if (isPlainRead || sqlThreads === undefined) return undefined;
+    // The client sees results before a move only in a transaction, and as the first rows of a read. Default values can be
+    // random, too, which `volatile` does not tell.
+    const isSeen = !controls && (inTransaction || (readOnly && volatile));
+    return {
+      circumstances: isSeen ? runsOn.fixCircumstances() : undefined,
+      counts: connection.counts(),
+      settings: connection.settings,
+    };
+  }
+
+  /** The version that the open transaction sees, also when SQLite has rolled it back together with a write that moves. */
+  get version(): Version | undefined {
+    const { connection } = this.#parts;
+    return connection.autocommit ? this.#versionBefore : connection.version;
+  }
+
+  /** What sums up a message with rows. Undefined: nothing will be compared with this message. */
+  digestFor(end: 'part' | 'done'): RowDigest | undefined {
+    const isCompared = end === 'part' || !this.log.isEmpty;
+    return isCompared && this.#parts.sqlThreads !== undefined ? this.#rows : undefined;
+  }
+
+  /** The rows that a read has sent before it moves. Undefined: none. */
+  get sent(): SeenRows | undefined {
+    const { seen } = this.#rows;
+    return seen.rowCount > 0 ? seen : undefined;
   }
 
   /**
@@ -140,16 +179,17 @@ export class ThreadAccess {
   /** Call it after `start`, and when the parameters are bound. @throws MustMove when the statement cannot run here */
   check(statement: Statement): void {
     if (this.log.isFull) throw new MustMove('the server remembers no more of the transaction');
+    if (statement.readOnly || !this.#canMove(statement)) return;
+    if (this.movesEarly && !this.log.isEmpty) throw new MustMove('the last one was not repeated');
     // VACUUM works for milliseconds before SQLite asks whether it has to stop. Reads are too short to look for each of them.
-    const mayBeLong = !statement.readOnly && statement.parameterCount === 0;
-    if (mayBeLong && this.#canMove(statement) && this.#parts.sqlThreads?.wasLong(statement))
+    if (statement.parameterCount === 0 && this.#parts.sqlThreads?.wasLong(statement))
       throw new MustMove('it took long the last time');
   }
 
   /** The running statement ends, or lets other sessions run. */
   rest(connection: Connection): void {
     connection.leavesForPages = false;
-    if (this.#circumstances !== undefined) connection.releaseCircumstances();
+    if (this.#preconditions?.circumstances !== undefined) connection.releaseCircumstances();
   }
 
   /**
@@ -161,9 +201,9 @@ export class ThreadAccess {
     return this.#canMove(statement) ? (version ?? this.#parts.database.committed) : undefined;
   }
 
-  /** A statement has run on the main thread. */
-  ran(statement: Statement, cursor: ParameterCursor): void {
-    if (!this.#parts.connection.autocommit) this.#remember(statement, cursor, false);
+  /** A statement has run on the main thread: to its end, or until the client wanted no more rows. */
+  ran(statement: Statement, parameters: Parameters, sentRows: boolean): void {
+    this.#remember(statement, parameters, sentRows, undefined);
   }
 
   /** Sets `moves`: whether the error says that the statement is too long for the main thread. */
@@ -179,57 +219,72 @@ export class ThreadAccess {
   }
 
   /**
-   * A write has failed here. It may have left a part of its changes in the transaction (ON CONFLICT FAIL). If the transaction has no write lock,
-   * nothing has changed: on a thread the write would succeed, although the client was told of a failure.
+   * A step of a statement has failed here. The client learns something from the error, and a write may have left a part of its
+   * changes (ON CONFLICT FAIL). A statement that has failed for a lock, a limit or its parameters has left nothing, and must not
+   * run again: it might succeed.
    */
-  failed(statement: Statement, cursor: ParameterCursor): void {
-    const { autocommit, writing } = this.#parts.connection;
-    const isUndone = this.moves || statement.columnCount > 0 || autocommit || !writing;
-    if (!isUndone) this.#remember(statement, cursor, true);
+  failed(statement: Statement, parameters: Parameters, sentRows: boolean, error: unknown): void {
+    if (!(error instanceof DqliteError)) return;
+    const hasSentRows = statement.readOnly && this.sent !== undefined;
+    if (isDeterministic(error)) this.#remember(statement, parameters, sentRows, error.message);
+    else if (hasSentRows) this.ran(statement, parameters, true);
   }
 
   /** Runs a statement that is not part of an explicit transaction. */
   run(text: BoundText, version: Version, state: ConnectionState, how: ThreadRun): ThreadStatement {
     const { sqlThreads } = this.#parts;
     assert(sqlThreads !== undefined, 'only statements that can move do');
-    return sqlThreads.run({ ...this.#statement(text, version, how), state });
+    // The rollback of the write that has moved has ended `defer_foreign_keys`.
+    const settings = how.kind === 'write' ? this.#preconditions?.settings : undefined;
+    const before = settings === undefined ? state : { ...state, settings };
+    return sqlThreads.run({ ...this.#statement(text, version, how), state: before });
   }
 
   /**
-   * Runs the open transaction again on a thread, and then this statement. The thread holds the transaction from now on.
+   * Runs the open transaction again on a thread, and then compiles this text. The thread holds the transaction from now on.
    * `hadVersion`: the transaction has read or written before, and has to see this version until its end.
    */
   hold(
-    text: BoundText,
+    sql: Uint8Array,
     version: Version,
     hadVersion: boolean,
     state: ConnectionState,
-    how: ThreadRun,
   ): ThreadStatement {
     const { sqlThreads } = this.#parts;
     assert(sqlThreads !== undefined, 'only statements that can move do');
     const { texts: transaction } = this.log;
-    this.#held = sqlThreads.run({ ...this.#statement(text, version, how), state, transaction });
+    const statement = this.#statement({ sql, ...noParameters }, version, {
+      kind: 'inspect',
+      rows: false,
+    });
+    this.#held = sqlThreads.run({ ...statement, state, transaction });
     this.#heldVersion = version;
     this.#hadVersion = hadVersion;
+    this.movesEarly = false;
     this.log.clear();
     return this.#held;
   }
 
-  /** Runs another statement of the transaction on the thread. */
+  /** Runs the next statement of the transaction on the thread. The first one may have begun on the main thread. */
   next(text: BoundText, how: ThreadRun): ThreadStatement {
     assert(this.#held !== undefined, 'a thread holds the transaction');
     const version = this.#heldVersion ?? this.#parts.database.head;
     this.#heldVersion = version;
-    this.#circumstances = undefined;
-    this.#counts = undefined;
     this.#held.next({ ...this.#statement(text, version, how), transaction: [] });
     return this.#held;
   }
 
+  /** The statement that has begun last on the main thread will not move any more. */
+  forgetStart(): void {
+    this.#preconditions = undefined;
+  }
+
   /** A statement of the transaction has ended on the thread. */
-  ranThere(hasVersion: boolean): void {
+  ranThere({ hasVersion, settings }: ThreadEnd): void {
     if (!hasVersion && !this.#hadVersion) this.#heldVersion = undefined;
+    // The thread tells nothing when its transaction is rolled back, but the settings stay.
+    if (settings !== undefined)
+      this.#parts.connection.applySettings(settings.filter(outlastsTransaction));
   }
 
   /** The thread has no transaction of this session any more. Rolls back one that is still open. */
@@ -239,16 +294,35 @@ export class ThreadAccess {
     this.#heldVersion = undefined;
   }
 
-  #remember(statement: Statement, { bound }: ParameterCursor, failed: boolean): void {
-    if (statement.readOnly && statement.columnCount > 0) return;
-    this.log.add({
+  #remember(
+    statement: Statement,
+    { types, values }: Parameters,
+    sentRows: boolean,
+    failure: string | undefined,
+  ): void {
+    const preconditions = this.#preconditions;
+    const { connection } = this.#parts;
+    if (preconditions === undefined || this.moves || connection.autocommit) return;
+    if (!statement.repeats) return;
+    const { controls, readOnly } = statement;
+    const hasColumns = statement.columnCount > 0;
+    const rows = sentRows && hasColumns ? this.#rows.seen : undefined;
+    const isRead = readOnly && hasColumns;
+    const isSeen =
+      failure !== undefined || (rows !== undefined && (rows.isWhole || rows.rowCount > 0));
+    if (isRead && !(isSeen && this.log.hasWritten)) return;
+    // Without a version, the statement has found nothing in the database. It would see a later version the second time.
+    if (failure !== undefined && connection.version === undefined && !connection.hasTemporary)
+      return;
+    const counts = isRead || failure !== undefined ? undefined : connection.counts();
+    const text = {
       sql: statement.sql,
-      types: this.log.copyOf(bound.types),
-      values: this.log.copyOf(bound.values),
-      circumstances: this.#circumstances,
-      counts: this.#counts,
-      failed,
-    });
+      types: this.log.copyOf(types),
+      values: this.log.copyOf(values),
+      preconditions,
+      outcome: { rows, counts, failure },
+    };
+    this.log.add(text, !readOnly && !controls);
   }
 
   #canMove(statement: Statement): boolean {
@@ -257,6 +331,8 @@ export class ThreadAccess {
 
   #statement(text: BoundText, version: Version, how: ThreadRun): LongStatement {
     const { client, connection, database, format, maxRowsBytes } = this.#parts;
+    // A statement that is only compiled has not begun on the main thread.
+    const begun = how.kind === 'inspect' ? undefined : this.#preconditions;
     return {
       ...how,
       client,
@@ -269,8 +345,8 @@ export class ThreadAccess {
       transaction: undefined,
       readOnlyFor: connection.readOnlyFor,
       state: undefined,
-      counts: this.#counts ?? connection.counts(),
-      circumstances: this.#circumstances,
+      counts: begun?.counts ?? connection.counts(),
+      circumstances: how.sent === undefined ? undefined : begun?.circumstances,
       format,
       maxRowsBytes,
     };

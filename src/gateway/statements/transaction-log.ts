@@ -4,7 +4,7 @@ import type { RepeatedText } from '../../sql/thread/messages.ts';
 const maxBytes = 16 * 1024 * 1024;
 
 /** What each statement takes beside its text and its parameters, roughly. */
-const overheadBytes = 300;
+const overheadBytes = 500;
 
 /** The memory for the parameters of the first statements. Later blocks grow with the transaction, up to the second size. */
 const blockBytes = { first: 2048, most: 64 * 1024 } as const;
@@ -18,11 +18,12 @@ const nothing = new Uint8Array(0);
 export class TransactionLog {
   #texts: RepeatedText[] = [];
   #bytes = 0;
+  #hasWritten = false;
   /** Memory for copies, which is free from `#used` on. */
   #block = nothing;
   #used = 0;
 
-  /** The statements so far, without those that have changed nothing. */
+  /** The statements so far. Reads before the first write are left out: they have seen only the version, which stays the same. */
   get texts(): readonly RepeatedText[] {
     return this.#texts;
   }
@@ -30,6 +31,11 @@ export class TransactionLog {
   /** No statement of an explicit transaction has run. */
   get isEmpty(): boolean {
     return this.#texts.length === 0;
+  }
+
+  /** A statement of the transaction may have changed something. */
+  get hasWritten(): boolean {
+    return this.#hasWritten;
   }
 
   get isFull(): boolean {
@@ -57,7 +63,8 @@ export class TransactionLog {
   }
 
   /** A statement has run in the transaction, or has begun it. */
-  add(text: RepeatedText): void {
+  add(text: RepeatedText, writes: boolean): void {
+    this.#hasWritten ||= writes;
     this.#texts.push(text);
     this.#bytes += text.sql.length + text.values.length + overheadBytes;
   }
@@ -66,6 +73,7 @@ export class TransactionLog {
   clear(): void {
     if (this.#bytes === 0) return;
     this.#texts = [];
+    this.#hasWritten = false;
     this.#bytes = 0;
     this.#block = nothing;
     this.#used = 0;

@@ -8,7 +8,7 @@ import type { WasmMemory } from './wasm-memory.ts';
 /** The milliseconds from the start of SQLite's clock (noon on 24 November 4714 BC, in Greenwich) to 1970. */
 const julianMsOf1970 = 210_866_760_000_000;
 
-/** Gets the arguments of each authorizer callback. `connection` is the `sqlite3 *`. */
+/** Gets the arguments of each authorizer callback that allows its action. `connection` is the `sqlite3 *`. */
 export type CompileWatcher = (
   connection: number,
   code: number,
@@ -42,8 +42,9 @@ export function callbacksFor(
     ...fileSystemCallbacks(vfs, memory, host),
     ...fileCallbacks(vfs),
     authorize: (connection, code, first, second, database) => {
-      compiles(connection, code, first, second, database);
-      return authorize(memory, code, first, second, database);
+      const answer = authorize(memory, code, first, second, database);
+      if (answer === resultCode.ok) compiles(connection, code, first, second, database);
+      return answer;
     },
     progress: (connection) => (shouldStop(connection) ? 1 : 0),
   } satisfies Record<string, Callback>;

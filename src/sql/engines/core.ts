@@ -14,6 +14,7 @@ import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
 import { type Circumstances, type EngineHost, RepeatableHost } from './host.ts';
 import type { EngineLimits } from './limits.ts';
+import { beforeRandomFunctions } from './random-functions.ts';
 import { packerFor, type RowPacker } from './row-packer.ts';
 import { TextArea } from './text-area.ts';
 import { layoutProbe, strideOfValues } from './value-layout.ts';
@@ -82,7 +83,7 @@ export class SqliteCore {
       };
     }
     this.vfs.onPragma = (file, name, argument) =>
-      this.#byFile.get(file)?.pragmas.answer(file, name, argument);
+      this.#byFile.get(file)?.answerPragma(name, argument);
     const ioMethods = memory.allocate(ioMethodsBytes);
     const stops = (pointer: number): boolean => {
       const connection = this.#connections.get(pointer);
@@ -96,6 +97,9 @@ export class SqliteCore {
       callbacksFor(this.vfs, memory, this.chance, ioMethods, stops, compiles),
     );
     registerVfs(build, pointers, ioMethods);
+    beforeRandomFunctions(build, () => {
+      if (this.chance.draws()) this.#forgetSeed();
+    });
     this.#callbacks = pointers;
     this.text = new TextArea(memory);
     // The same name for every database. SQLite would treat a client's name like ":memory:" in a special way.
@@ -160,9 +164,12 @@ export class SqliteCore {
 
   /** Statements see the time and the random numbers of `circumstances` from now on. Undefined: the present ones. */
   repeat(circumstances: Circumstances | undefined): void {
-    this.chance.repeated = circumstances;
-    // SQLite asks for other random bytes when it needs the next number.
-    if (circumstances !== undefined) this.build.api.sqlite3_randomness(0, 0);
+    if (this.chance.repeat(circumstances)) this.#forgetSeed();
+  }
+
+  /** SQLite asks the host for another seed when it needs the next random number. */
+  #forgetSeed(): void {
+    if (!this.broken) this.build.api.sqlite3_randomness(0, 0);
   }
 
   /** See `Connection.confined`. */
@@ -283,6 +290,22 @@ export class SqliteCore {
   /** Makes SQLite read the schema again. */
   forgetSchema(connection: SqliteConnection): void {
     this.execute(connection.pointer, 'PRAGMA writable_schema=RESET');
+  }
+
+  /** Whether a query of this server itself finds a value other than 0. @param sql one character for each byte */
+  holds(connection: SqliteConnection, sql: string): boolean {
+    const bytes = Buffer.from(sql, 'latin1');
+    const start = this.text.place(bytes, 0);
+    const pointer = this.prepare(connection.pointer, start, bytes.length + 1);
+    if (pointer < 0) throw connection.failure('compile');
+    try {
+      const code = this.step(pointer);
+      if (code === resultCode.row) return this.build.columnInteger(pointer, 0) !== 0n;
+      if (code === resultCode.done) return false;
+      throw connection.failure();
+    } finally {
+      this.finalize(pointer);
+    }
   }
 
   /** Runs statements of this server itself, separated by semicolons. Ignores their rows. */

@@ -1,13 +1,10 @@
 import type { SqliteBuild } from './build.ts';
+import { type BuiltInFunction, placeOf } from './function-places.ts';
 import { instantiate } from './small-modules.ts';
 import { valueFlag, valueLayout } from './value-layout.ts';
-import type { WasmMemory } from './wasm-memory.ts';
 
 /** An SQL function that goes one level deeper on the stack for each of some characters in its arguments. */
-interface DeepFunction {
-  readonly name: string;
-  /** As SQLite declares it: -1 for any number. */
-  readonly argumentCount: number;
+interface DeepFunction extends BuiltInFunction {
   /** The first argument that counts; from there on every second one does. */
   readonly firstArgument: number;
   /** The characters. */
@@ -38,16 +35,6 @@ const deepFunctions: readonly DeepFunction[] = [
 ];
 
 /**
- * Where SQLite describes a built-in function: fields of its `FuncDef` (sqlite.org/src, sqliteInt.h). No public interface
- * promises this layout, nor that of values.
- */
-const functionLayout = { argumentCountAt: 0, flagsAt: 4, functionAt: 16, nameAt: 32 } as const;
-const builtInFlag = 0x80_0000;
-
-/** SQLite's constants end before this address. */
-const constantsEnd = 256 * 1024;
-
-/**
  * Ends calls of SQL functions that go too deep but ask for no memory on their way, so that the stack guard cannot end
  * them. Takes the place of each function in the table through which SQLite calls it. False: one was not found.
  */
@@ -69,32 +56,6 @@ export function guardFunctions(build: SqliteBuild): boolean {
     table.set(place, guarded);
   }
   return found;
-}
-
-/** The place of an SQL function in the function table. */
-function placeOf(memory: WasmMemory, { name, argumentCount }: DeepFunction): number | undefined {
-  const constants = Buffer.from(memory.bytes.buffer, 0, constantsEnd);
-  const { argumentCountAt, flagsAt, functionAt, nameAt } = functionLayout;
-  for (const nameStart of placesOf(constants, Buffer.from(`${name}\0`))) {
-    const pointer = Buffer.alloc(4);
-    pointer.writeUInt32LE(nameStart);
-    for (const at of placesOf(constants, pointer)) {
-      const start = at - nameAt;
-      const isFunction =
-        constants.readInt16LE(start + argumentCountAt) === argumentCount &&
-        (constants.readUInt32LE(start + flagsAt) & builtInFlag) !== 0;
-      if (isFunction) return constants.readUInt32LE(start + functionAt);
-    }
-  }
-  return undefined;
-}
-
-function* placesOf(bytes: Buffer, wanted: Buffer): Generator<number> {
-  let at = bytes.indexOf(wanted, functionLayout.nameAt);
-  while (at >= 0) {
-    yield at;
-    at = bytes.indexOf(wanted, at + 1);
-  }
 }
 
 /** Counts the levels of one argument. Returns 1 when there are too many, and the failure is told to SQLite. */

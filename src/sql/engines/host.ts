@@ -23,12 +23,16 @@ export interface Circumstances {
 }
 
 const keyBytes = 32;
+/** The nonce holds two counts: of statements, and of the calls in one statement. */
+const countBytes = 6;
 
 /** A host whose time and random numbers can be repeated. */
 export class RepeatableHost implements EngineHost {
-  /** What the running statement sees. Undefined: the present time, and random numbers that nobody can repeat. */
-  repeated: Circumstances | undefined;
   readonly #host: EngineHost;
+  /** What the running statement sees. Undefined: the present time, and random numbers that nobody can repeat. */
+  #repeated: Circumstances | undefined;
+  /** How often the running statement has called a random function. */
+  #draws = 0;
   #key: Uint8Array | undefined;
   #number = 0;
 
@@ -45,21 +49,43 @@ export class RepeatableHost implements EngineHost {
     return { nowMs: this.#host.wallClockMs(), key: this.#key, number: ++this.#number };
   }
 
-  wallClockMs(): number {
-    return this.repeated?.nowMs ?? this.#host.wallClockMs();
+  /**
+   * Statements see these circumstances from now on; undefined: the present ones. Returns true when SQLite's generator needs a
+   * new seed, because another thread may repeat the last one: both would go on with the same numbers.
+   */
+  repeat(circumstances: Circumstances | undefined): boolean {
+    const hasDrawn = this.#draws > 0;
+    this.#repeated = circumstances;
+    this.#draws = 0;
+    return hasDrawn;
   }
 
-  /** SQLite takes 44 bytes as the key and the counter of a cipher, whose output are its random numbers. */
+  /** A statement calls a random function. Returns true when SQLite's generator needs the seed of this call. */
+  draws(): boolean {
+    if (this.#repeated === undefined) return false;
+    this.#draws++;
+    return true;
+  }
+
+  wallClockMs(): number {
+    return this.#repeated?.nowMs ?? this.#host.wallClockMs();
+  }
+
+  /** SQLite takes 44 bytes as the key and the nonce of a cipher, whose output are its random numbers. */
   randomBytes(target: Uint8Array): void {
-    const { repeated } = this;
-    if (repeated === undefined) {
+    const repeated = this.#repeated;
+    if (repeated === undefined || this.#draws === 0) {
       this.#host.randomBytes(target);
       return;
     }
-    const { key, number } = repeated;
-    const bytes = Buffer.alloc(Math.max(target.length, keyBytes + 8));
-    bytes.set(key);
-    bytes.writeDoubleLE(number, keyBytes);
-    target.set(bytes.subarray(0, target.length));
+    target.set(repeated.key);
+    writeCount(target, keyBytes, repeated.number);
+    writeCount(target, keyBytes + countBytes, this.#draws);
+  }
+}
+
+function writeCount(target: Uint8Array, at: number, count: number): void {
+  for (let i = 0, rest = count; i < countBytes; i++, rest = Math.floor(rest / 256)) {
+    target[at + i] = rest % 256;
   }
 }

@@ -1,22 +1,44 @@
 import { DqliteError, type ErrorName } from '../../base/errors.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
+import type { SeenRows } from '../../protocol/row-digest.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { SharedVersion, WrittenPages } from '../../vfs/database-view.ts';
 import type { PageChanges } from '../../vfs/shared-pages.ts';
-import type { Circumstances, ConnectionState, Counts, StatementDetails } from '../engine.ts';
+import type {
+  Circumstances,
+  ConnectionState,
+  Counts,
+  Settings,
+  StatementDetails,
+} from '../engine.ts';
 
 /** An SQL text with its parameters. */
 export interface BoundText extends Parameters {
   readonly sql: Uint8Array;
 }
 
-/** A statement that has run in an explicit transaction. It has the same result when it runs again. */
-export interface RepeatedText extends BoundText {
+/** Everything beside the data on which the result of a statement depends. */
+export interface Preconditions {
   readonly circumstances: Circumstances | undefined;
-  /** Of the session, before the statement. Undefined: they do not matter. */
+  /** Of the session, before the statement. */
+  readonly counts: Counts;
+  readonly settings: Settings;
+}
+
+/** What a client has learned from a statement. */
+export interface Outcome {
+  /** Undefined: the client has asked for no rows, or the statement has no columns. */
+  readonly rows: SeenRows | undefined;
+  /** Of the session, after the statement. Undefined for a read, and after a failure. */
   readonly counts: Counts | undefined;
-  /** The statement has failed, and may have left a part of its changes. */
-  readonly failed: boolean;
+  /** The message of SQLite. A write that fails may leave a part of its changes. */
+  readonly failure: string | undefined;
+}
+
+/** A statement that has run in an explicit transaction. It must have the same outcome when it runs again. */
+export interface RepeatedText extends BoundText {
+  readonly preconditions: Preconditions;
+  readonly outcome: Outcome;
 }
 
 /** A statement for an SQL thread. The thread asks nothing back. */
@@ -34,8 +56,8 @@ export interface Job extends BoundText {
   readonly kind: 'read' | 'write' | 'inspect';
   readonly rows: boolean;
   readonly format: RowFormat;
-  /** Rows that the client has already. */
-  readonly skip: number;
+  /** The first rows, which the client has already. The thread makes them again, compares them, and sends the others. */
+  readonly sent?: SeenRows | undefined;
   /**
    * The session has the write lock, and wants no rows: the thread may also run the statements that follow in the text, as long as
    * the transaction is open. So long scripts need few messages.
@@ -88,6 +110,12 @@ export type FromSqlThread =
       readonly details: StatementDetails | undefined;
       /** Undefined: the state has not changed, or the transaction is still open. */
       readonly state: ConnectionState | undefined;
+      /** The statement has failed, and has committed a part of its changes, or may have: ON CONFLICT FAIL. */
+      readonly failure?: Reason | undefined;
+      /** See `Connection.rebuiltTables`. */
+      readonly rebuiltTables?: readonly string[];
+      /** Of the open transaction's connection. They stay when the transaction is rolled back. */
+      readonly settings?: Settings | undefined;
       /** The session needs this thread for its next statement: a transaction is open. */
       readonly open: boolean;
       /** The open transaction has read or written, and sees the version of that moment until its end. */
@@ -97,23 +125,27 @@ export type FromSqlThread =
       /** The thread has to end: it is slow now, or SQLite has much memory, which it never gives back, or has failed. */
       readonly spent: boolean;
     }
-  | {
+  | ({
       readonly type: 'failed';
       readonly id: number;
-      /** See DqliteError. */
-      readonly code: string;
-      readonly wire: number;
-      readonly message: string;
-      readonly position: number | undefined;
-      /** What the statements before it have taken of the text, in bytes. */
-      readonly taken: number;
       /** Undefined: the statement has not begun. */
       readonly counts: Counts | undefined;
+      readonly settings?: Settings | undefined;
       readonly open: boolean;
       readonly hasVersion: boolean;
       readonly writing: boolean;
       readonly spent: boolean;
-    };
+    } & Reason);
+
+/** Why a statement has failed: see DqliteError. */
+export interface Reason {
+  readonly code: string;
+  readonly wire: number;
+  readonly message: string;
+  readonly position: number | undefined;
+  /** What the statements before it have taken of the text, in bytes. */
+  readonly taken: number;
+}
 
 /** The end of a statement that has failed without an answer of its thread. */
 export function failure(id: number, name: ErrorName): FromSqlThread {

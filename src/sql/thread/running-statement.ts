@@ -24,7 +24,8 @@ export interface RunningStatement {
   readonly statement: Statement;
   /** See FromSqlThread. */
   readonly taken: Taken;
-  readonly details: StatementDetails | undefined;
+  readonly details?: StatementDetails;
+  readonly failure?: DqliteError;
   readonly writer: Writer;
   /** Undefined: the client wants no rows. */
   readonly rows: RowWriter | undefined;

@@ -1,16 +1,18 @@
 import { DqliteError } from '../../base/errors.ts';
-import { ParameterCursor } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
 import { DatabaseView } from '../../vfs/database-view.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { ScratchFile } from '../../vfs/scratch-file.ts';
 import type { SharedPages } from '../../vfs/shared-pages.ts';
-import type { Connection, Counts, Engine, InParts, Statement } from '../engine.ts';
+import type { Connection, Counts, Engine, InParts } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
+import { isFailedConstraint } from '../sqlite-failures.ts';
 import { isBlankFrom } from '../statement-text.ts';
-import type { BoundText, FromSqlThread, Job, RepeatedText } from './messages.ts';
+import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
+import type { FromSqlThread, Job, Reason } from './messages.ts';
+import { repeatRows, repeatStatement } from './repetition.ts';
 import {
   type Done,
   type RunningStatement,
@@ -86,7 +88,7 @@ export class StatementRunner {
   }
 
   /** @param before what earlier statements have taken of the text */
-  #start(job: Job, used: Used, before = nothing): RunningStatement {
+  #start(job: Job, used: Used, before = nothingTaken): RunningStatement {
     this.#takenBefore = before.sql;
     try {
       used.connection.setCounts(job.counts);
@@ -136,22 +138,25 @@ export class StatementRunner {
       const expected = error instanceof DqliteError;
       if (!expected && !broken) throw error;
       const failure = expected ? error : DqliteError.of('engineRestarted');
-      const { code, wire, message, position } = failure;
-      const [counts, taken] = [this.#failedCounts, this.#takenBefore];
+      const counts = this.#failedCounts;
       this.#failedCounts = undefined;
-      const reason = { code, wire, message, position, taken };
-      this.#parts.post({ type: 'failed', id, ...reason, counts, ...this.#left() });
+      this.#parts.post({ type: 'failed', id, ...this.#reasonOf(failure), counts, ...this.#left() });
     }
   }
 
+  #reasonOf({ code, wire, message, position }: DqliteError): Reason {
+    return { code, wire, message, position, taken: this.#takenBefore };
+  }
+
   /** What a statement has left behind. */
-  #left(): Pick<Done, 'open' | 'hasVersion' | 'writing' | 'spent'> {
+  #left(): Pick<Done, 'open' | 'hasVersion' | 'writing' | 'settings' | 'spent'> {
     const { engine, isSpent } = this.#parts;
     const transaction = this.#transaction;
     return {
       open: transaction !== undefined,
       hasVersion: transaction?.connection.version !== undefined,
       writing: transaction?.connection.writing === true,
+      settings: engine.broken ? undefined : transaction?.connection.settings,
       spent: engine.broken || engine.memoryBytes > keptMemoryBytes || isSpent?.() === true,
     };
   }
@@ -171,7 +176,12 @@ export class StatementRunner {
     }
     open.view.show(job.version, job.isBeside);
     const isPlainRead = job.kind === 'read' && job.transaction === undefined;
-    if (isPlainRead && job.state?.customized === false) {
+    if (isPlainRead && job.state?.customized === false && job.state.settings.length === 0) {
+      // A pragma that was too long to be compiled on the main thread may have changed the reader.
+      if (open.reader?.stateChanged === true) {
+        open.reader.close();
+        open.reader = undefined;
+      }
       open.reader ??= engine.connect(open.view, 'reader');
       return { view: open.view, connection: open.reader, isReader: true };
     }
@@ -180,9 +190,7 @@ export class StatementRunner {
     const used = { view: open.view, connection, isReader: false };
     try {
       connection.onProgress(() => this.#shouldStop(job));
-      if (job.state !== undefined) finish(connection.writeState(job.state));
-      connection.readOnlyFor = job.readOnlyFor;
-      for (const earlier of job.transaction ?? []) repeat(connection, earlier);
+      restoreSession(connection, job);
     } catch (error) {
       discard(used);
       throw error;
@@ -226,8 +234,18 @@ export class StatementRunner {
     const written = ended ? view.takeWritten() : undefined;
     this.#end(running.used, running);
     const { details, job, taken } = running;
-    const left = this.#left();
-    this.#parts.post({ type: 'done', id: job.id, written, counts, taken, details, state, ...left });
+    this.#parts.post({
+      type: 'done',
+      id: job.id,
+      written,
+      counts,
+      taken,
+      details,
+      state,
+      failure: running.failure && this.#reasonOf(running.failure),
+      rebuiltTables: connection.rebuiltTables.splice(0),
+      ...this.#left(),
+    });
   }
 
   /** After a statement: frees it, and the connection unless it is needed again. */
@@ -247,6 +265,19 @@ interface OpenView {
   reader: Connection | undefined;
 }
 
+/** Makes a new connection what the session's connection was before the statement of the job. */
+function restoreSession(connection: Connection, job: Job): void {
+  const { format, readOnlyFor, state, transaction = [] } = job;
+  // The transaction may have changed settings: each of its statements brings those that it had.
+  const settings = transaction.length > 0 ? [] : (state?.settings ?? []);
+  if (state !== undefined) finish(connection.writeState({ ...state, settings }));
+  connection.readOnlyFor = readOnlyFor;
+  for (const earlier of transaction) repeatStatement(connection, earlier, format);
+  connection.applySettings(state?.settings ?? []);
+  // The main thread has told of these.
+  connection.rebuiltTables.length = 0;
+}
+
 /** Closes a connection, and forgets what it has written. */
 function discard({ connection, view }: Used): void {
   connection.close();
@@ -261,52 +292,6 @@ function finish<Result>(work: InParts<Result>): Result {
   }
 }
 
-const nothing: Taken = { sql: 0, types: 0, values: 0 };
-
-/** Compiles the next statement of a text, and binds as many parameters as it wants. */
-function compile(connection: Connection, text: BoundText, before = nothing): Compiled {
-  const { statement, tail } = connection.prepare(text.sql, before.sql);
-  if (statement === undefined) throw DqliteError.of('emptyStatement');
-  const cursor = new ParameterCursor({
-    types: text.types.subarray(before.types),
-    values: text.values.subarray(before.values),
-  });
-  try {
-    cursor.bind(statement, statement.parameterCount, isBlankFrom(text.sql, tail));
-  } catch (error) {
-    statement.finalize();
-    throw error;
-  }
-  const types = before.types + cursor.bound.types.length;
-  return {
-    statement,
-    taken: { sql: tail, types, values: before.values + cursor.bound.values.length },
-  };
-}
-
-interface Compiled {
-  readonly statement: Statement;
-  readonly taken: Taken;
-}
-
-/** Runs a statement of the transaction again, whose answer the client has. */
-function repeat(connection: Connection, text: RepeatedText): void {
-  const { circumstances, counts, failed } = text;
-  if (counts !== undefined) connection.setCounts(counts);
-  if (circumstances !== undefined) connection.fixCircumstances(circumstances);
-  let statement: Statement | undefined;
-  try {
-    // This fails, too, if the statement had failed because its table was gone.
-    ({ statement } = compile(connection, text));
-    let more = statement.step();
-    while (more) more = statement.step();
-  } catch (error) {
-    if (!failed || !(error instanceof DqliteError)) throw error;
-  } finally {
-    statement?.finalize();
-  }
-}
-
 /** Starts a read, or runs a write to its end. When the rows of a write are refused, nothing of it stays, also in a transaction. */
 function startStatement(
   job: Job,
@@ -316,16 +301,25 @@ function startStatement(
 ): RunningStatement {
   const { connection } = used;
   if (job.kind === 'inspect') return inspect(job, used);
-  const compiled = compile(connection, job, before);
-  const { statement } = compiled;
+  const compiled = compileBound(connection, job, before);
+  const { statement, taken } = compiled;
   const run = () => firstStep(job, used, compiled, post);
   try {
+    if (job.rows && !isBlankFrom(job.sql, taken.sql)) throw DqliteError.of('statementTail');
     const undoable = !connection.autocommit && statement.columnCount > 0 && !statement.readOnly;
     return undoable ? new Savepoint(connection).run(run) : run();
   } catch (error) {
+    if (job.kind === 'write' && isFailedConstraint(error) && connection.autocommit) {
+      return { ...withoutRows(job, used, compiled), failure: error };
+    }
     if (error instanceof DqliteError) statement.finalize();
     throw error;
   }
+}
+
+function withoutRows(job: Job, used: Used, { statement, taken }: Compiled): RunningStatement {
+  const writer = new Writer();
+  return { job, used, statement, taken, writer, rows: undefined, more: false, ahead: 0 };
 }
 
 /** Compiles a statement that does not run. */
@@ -333,9 +327,7 @@ function inspect(job: Job, used: Used): RunningStatement {
   const { statement, tail } = used.connection.prepare(job.sql);
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   const taken = { sql: tail, types: 0, values: 0 };
-  const details = detailsOf(statement);
-  const writer = new Writer();
-  return { job, used, statement, taken, details, writer, rows: undefined, more: false, ahead: 0 };
+  return { ...withoutRows(job, used, { statement, taken }), details: detailsOf(statement) };
 }
 
 function firstStep(
@@ -345,13 +337,15 @@ function firstStep(
   post: (message: FromSqlThread) => void,
 ): RunningStatement {
   try {
-    let more = statement.step();
-    for (let skipped = 0; skipped < job.skip && more; skipped++) more = statement.step();
+    let more: boolean | undefined = statement.step();
+    if (job.sent !== undefined) {
+      repeatRows(statement, more, job.format, job.sent);
+      more = undefined;
+    }
     if (!job.rows && more && !statement.confirms) throw DqliteError.of('rowsYielded');
     const writer = new Writer();
     const rows = job.rows ? new RowWriter(writer, statement, job.format) : undefined;
-    const details = undefined;
-    const running = { job, used, statement, taken, details, writer, rows, more, ahead: 0 };
+    const running = { job, used, statement, taken, writer, rows, more, ahead: 0 };
     if (job.kind === 'write') sendWhole(running, post);
     return running;
   } finally {

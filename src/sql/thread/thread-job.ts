@@ -45,6 +45,11 @@ export class ThreadJob implements ThreadStatement {
     return this.#open;
   }
 
+  /** The session does not want its transaction any more. */
+  get abandoned(): boolean {
+    return this.#abandoned;
+  }
+
   get running(): boolean {
     return this.#running;
   }

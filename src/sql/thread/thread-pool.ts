@@ -46,8 +46,11 @@ export interface ThreadPoolParts {
   readonly waitingThreads?: number;
 }
 
-/** A statement that does not stop by itself in this time ends with its thread. */
-const stopWithinMs = 50;
+/**
+ * A statement that does not stop by itself in this time ends with its thread. The end of the thread also ends a transaction, which
+ * would outlast an interrupted read. So such a read gets as long as a busy machine may leave its thread without a processor.
+ */
+const stopWithinMs = { usual: 50, readInTransaction: 5000 } as const;
 
 /**
  * Threads without a statement end after this time. Some stay for longer, because long statements often come again, and a thread that starts
@@ -278,7 +281,7 @@ export class ThreadPool implements SqlThreads {
 
   /** Remembers how long a statement has taken. */
   #remember({ statement }: PooledThread, { beganAt }: ThreadJob): void {
-    if (statement === undefined || beganAt === undefined) return;
+    if (statement === undefined || beganAt === undefined || statement.kind === 'inspect') return;
     this.#texts.ran(statement, this.#parts.clock.now() - beganAt);
   }
 
@@ -343,9 +346,16 @@ export class ThreadPool implements SqlThreads {
     if (thread !== undefined) this.#turns.release(thread.turn);
     // A statement that runs notices `job.stop`. A read that waits for its client has to be told.
     thread?.handle.post({ type: 'more', id: job.id });
-    this.#parts.clock.after(stopWithinMs, () => {
-      if (thread?.job === job && job.running) this.#lost(thread, 'interrupted');
-    });
+    const statement = thread?.statement;
+    const keepsTransaction = job.open && !job.abandoned && statement?.kind === 'read';
+    this.#parts.clock.after(
+      keepsTransaction ? stopWithinMs.readInTransaction : stopWithinMs.usual,
+      () => {
+        // The next statement of the transaction may run by now.
+        const goesOn = thread?.job === job && thread.statement === statement && job.running;
+        if (goesOn) this.#lost(thread, 'interrupted');
+      },
+    );
   }
 
   #rollBack(job: ThreadJob): void {

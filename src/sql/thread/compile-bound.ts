@@ -1,0 +1,40 @@
+import { DqliteError } from '../../base/errors.ts';
+import { ParameterCursor } from '../../protocol/parameters.ts';
+import type { Connection, Statement } from '../engine.ts';
+import { isBlankFrom } from '../statement-text.ts';
+import type { BoundText } from './messages.ts';
+import type { Taken } from './running-statement.ts';
+
+/** The start of a text. */
+export const nothingTaken: Taken = { sql: 0, types: 0, values: 0 };
+
+/** A statement with its parameters, and where the next one begins. */
+export interface Compiled {
+  readonly statement: Statement;
+  readonly taken: Taken;
+}
+
+/** Compiles the next statement of a text, and binds as many parameters as it wants. */
+export function compileBound(
+  connection: Connection,
+  text: BoundText,
+  before = nothingTaken,
+): Compiled {
+  const { statement, tail } = connection.prepare(text.sql, before.sql);
+  if (statement === undefined) throw DqliteError.of('emptyStatement');
+  const cursor = new ParameterCursor({
+    types: text.types.subarray(before.types),
+    values: text.values.subarray(before.values),
+  });
+  try {
+    cursor.bind(statement, statement.parameterCount, isBlankFrom(text.sql, tail));
+  } catch (error) {
+    statement.finalize();
+    throw error;
+  }
+  const types = before.types + cursor.bound.types.length;
+  return {
+    statement,
+    taken: { sql: tail, types, values: before.values + cursor.bound.values.length },
+  };
+}

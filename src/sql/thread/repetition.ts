@@ -1,0 +1,121 @@
+import { DqliteError } from '../../base/errors.ts';
+import { RowDigest, type SeenRows } from '../../protocol/row-digest.ts';
+import { type RowFormat, RowWriter } from '../../protocol/row-writer.ts';
+import { Writer } from '../../protocol/words.ts';
+import type { Connection, Counts, Statement } from '../engine.ts';
+import { Savepoint } from '../savepoint.ts';
+import { isDeterministic } from '../sqlite-failures.ts';
+import { compileBound } from './compile-bound.ts';
+import type { RepeatedText } from './messages.ts';
+
+/*
+ * Work that moves to an SQL thread runs again there, although the client has seen some of its results. The same preconditions should
+ * give the same results, but nothing relies on that: each result is compared with what the client has seen.
+ */
+
+/** Runs a statement of a transaction again. @throws DqliteError `notRepeated` when its outcome differs */
+export function repeatStatement(
+  connection: Connection,
+  text: RepeatedText,
+  format: RowFormat,
+): void {
+  const { outcome, preconditions } = text;
+  connection.applySettings(preconditions.settings);
+  connection.setCounts(preconditions.counts);
+  if (preconditions.circumstances === undefined) connection.releaseCircumstances();
+  else connection.fixCircumstances(preconditions.circumstances);
+  const digest = new RowDigest();
+  let failure: string | undefined;
+  try {
+    run(connection, text, format, digest);
+  } catch (error) {
+    if (!isDeterministic(error)) throw error;
+    failure = error.message;
+  }
+  if (failure !== outcome.failure) throw differs('another error');
+  if (outcome.rows !== undefined) compareRows(digest, outcome.rows);
+  if (outcome.counts !== undefined) compareCounts(connection.counts(), outcome.counts);
+}
+
+/**
+ * Makes the first rows of a read again, which the client has got. The next step of the statement finds the row behind them.
+ * @param more what the first step has returned
+ * @throws DqliteError `notRepeated` when the rows differ
+ */
+export function repeatRows(
+  statement: Statement,
+  more: boolean,
+  format: RowFormat,
+  sent: SeenRows,
+): void {
+  const digest = new RowDigest();
+  digestRows(statement, more, format, digest, sent.rowCount);
+  compareRows(digest, sent);
+}
+
+function run(
+  connection: Connection,
+  text: RepeatedText,
+  format: RowFormat,
+  digest: RowDigest,
+): void {
+  const { failure, rows } = text.outcome;
+  const { statement } = compileBound(connection, text);
+  // A client may have wanted no more rows of a read.
+  const wasStopped = rows !== undefined && !rows.isWhole && failure === undefined;
+  const step = (): void => {
+    try {
+      if (rows === undefined) while (statement.step());
+      else
+        digestRows(
+          statement,
+          statement.step(),
+          format,
+          digest,
+          wasStopped ? rows.rowCount : Infinity,
+        );
+    } finally {
+      statement.reset();
+    }
+  };
+  try {
+    // As on the main thread, because a savepoint makes FTS5 write what it has collected.
+    if (statement.columnCount > 0 && !statement.readOnly) new Savepoint(connection).run(step);
+    else step();
+  } finally {
+    statement.finalize();
+  }
+}
+
+/** Makes the messages that a client would get, until they have `rowCount` rows or the statement ends. */
+function digestRows(
+  statement: Statement,
+  found: boolean,
+  format: RowFormat,
+  digest: RowDigest,
+  rowCount: number,
+): void {
+  const writer = new Writer();
+  const rows = new RowWriter(writer, statement, format);
+  let end: 'part' | 'done' = 'part';
+  for (let made = 0; end === 'part' && made < rowCount; made += rows.rowCount) {
+    writer.truncate(0);
+    rows.begin();
+    end = found ? rows.rows(made === 0) : 'done';
+    rows.end(end, digest);
+  }
+}
+
+function compareRows({ seen }: RowDigest, before: SeenRows): void {
+  if (seen.digest !== before.digest || seen.rowCount !== before.rowCount)
+    throw differs('other rows');
+}
+
+function compareCounts(counts: Counts, before: Counts): void {
+  if (counts.changes !== before.changes) throw differs('another number of changes');
+  if (counts.lastInsertRowid !== before.lastInsertRowid) throw differs('another rowid');
+}
+
+function differs(what: string): DqliteError {
+  return DqliteError.of('notRepeated', `a statement gave ${what} the second time`);
+}

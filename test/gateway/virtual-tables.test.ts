@@ -1,0 +1,53 @@
+import t from 'tap';
+import { Harness } from './harness.ts';
+
+const schema = `CREATE TABLE t (v); INSERT INTO t VALUES (1); CREATE TABLE copy (v);
+  CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('hello world');
+  CREATE VIRTUAL TABLE v USING fts5vocab(f, 'row');
+  CREATE VIRTUAL TABLE r USING rtree(id, a, b); INSERT INTO r VALUES (7, 0, 1);
+  CREATE VIRTUAL TABLE r32 USING rtree_i32(id, a, b); INSERT INTO r32 VALUES (8, 0, 1)`;
+
+/** A query for each module, with one column, and its answer. */
+const queries = {
+  fts5: ["SELECT a FROM f('hello')", 'hello world'],
+  fts5vocab: ['SELECT term FROM v', 'hello world'],
+  rtree: ['SELECT id FROM r WHERE a < 1', '7'],
+  rtree_i32: ['SELECT id FROM r32', '8'],
+  dbstat: ["SELECT ncell FROM dbstat WHERE name = 't'", '1'],
+  sqlite_dbpage: ['SELECT length(data) FROM sqlite_dbpage WHERE pgno = 2', '4096'],
+  sqlite_stmt: ['SELECT count(*) > 0 FROM sqlite_stmt', '1'],
+  bytecode: ["SELECT opcode FROM bytecode('SELECT 1') LIMIT 1", 'Init'],
+  tables_used: ["SELECT name FROM tables_used('SELECT * FROM t')", 't'],
+  json_each: ["SELECT value FROM json_each('[3]')", '3'],
+  json_tree: ["SELECT count(*) FROM json_tree('[3]')", '2'],
+  pragma_table_info: ["SELECT name FROM pragma_table_info('v')", 'term doc cnt'],
+};
+
+for (const moving of ['none', 'all']) {
+  t.test(
+    `the first statement of a connection gets its own answer from each virtual table: ${moving}`,
+    async (t) => {
+      const harness = new Harness({ moving });
+      const first = await harness.open();
+      t.match(await first.exec(schema), /^result/);
+      const modules = (await first.query('PRAGMA module_list')).split(' ');
+      t.strictSame(
+        modules.filter((name) => queries[name] === undefined),
+        [],
+        'each module has a query',
+      );
+      for (const [sql, answer] of Object.values(queries)) {
+        t.equal(await (await harness.open()).query(sql), answer, sql);
+        t.match(
+          await (await harness.open()).exec(`DELETE FROM copy; INSERT INTO copy ${sql}`),
+          /^result/,
+        );
+        t.equal(await first.query('SELECT v FROM copy'), answer, `INSERT ${sql}`);
+      }
+      t.equal(await (await harness.open()).query('PRAGMA integrity_check'), 'ok');
+      t.match(await (await harness.open()).query('PRAGMA table_info(v)'), /^0\|term.* 2\|cnt/);
+      await (await harness.open()).exec('DROP TABLE v');
+      t.match(await first.query('SELECT * FROM v'), /no such table/);
+    },
+  );
+}
