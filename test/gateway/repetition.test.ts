@@ -108,7 +108,7 @@ t.test('a query fails when the rows that it has sent differ on the thread', asyn
   // The thread's connection does not have this statement.
   client.send(request.prepare('DELETE FROM t'));
   await client.expect('statement');
-  const sql = `${numbers(3000)} SELECT (SELECT count(*) FROM sqlite_stmt), '${'x'.repeat(500)}' FROM n`;
+  const sql = `${numbers(3000)} SELECT (SELECT count(*) FROM sqlite_stmt), random(), '${'x'.repeat(500)}' FROM n`;
   t.match(await client.query(sql), notRepeated);
 });
 

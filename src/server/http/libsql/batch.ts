@@ -1,12 +1,13 @@
 import type { ClientSession } from '../sessions/client-session.ts';
 import { TransactionLost } from '../sessions/outcomes.ts';
 import { runSteps } from '../sessions/run-steps.ts';
-import { fieldsOf, listOf, malformed } from './input.ts';
+import { type Condition, conditionFrom, type StepOutcome } from './condition.ts';
+import { fieldsOf, listOf } from './input.ts';
 import { type Statement, type StoredTexts, statementFrom } from './statement.ts';
 
 /** One statement of a batch, and when it runs. */
-interface Step {
-  readonly condition: unknown;
+export interface Step {
+  readonly condition: Condition;
   readonly statement: Statement;
 }
 
@@ -19,55 +20,48 @@ export interface StepRunner {
   rewind(step: number): boolean;
 }
 
-/** @throws HttpError */
+/** Reads a whole batch, so that no mistake in it shows after a step has committed. @throws HttpError */
 export function stepsFrom(input: unknown, stored: StoredTexts): Step[] {
   const { steps } = fieldsOf(input, 'a batch');
   return listOf(steps, 'steps').map((step) => {
     const { condition, stmt } = fieldsOf(step, 'a step');
-    return { condition, statement: statementFrom(stmt, stored) };
+    return { condition: conditionFrom(condition), statement: statementFrom(stmt, stored) };
   });
 }
 
-/** Runs the steps whose conditions hold. @throws TransactionLost, HttpError */
+/** Runs the steps whose conditions hold. @throws TransactionLost when nothing of the batch is committed */
 export async function runBatch(
   session: ClientSession,
   steps: readonly Step[],
   runner: StepRunner,
 ): Promise<void> {
-  const outcomes: ('ok' | 'error' | 'skipped')[] = [];
-  const run = async (i: number): Promise<void> => {
+  const { commits } = session;
+  const outcomes: StepOutcome[] = [];
+  const isDue = (i: number): boolean => {
+    outcomes.length = i;
     outcomes[i] = 'skipped';
-    const { condition, statement } = steps[i] as Step;
-    if (condition !== undefined && condition !== null && !holds(condition, outcomes, session))
-      return;
+    return (steps[i] as Step).condition({ outcomes, inTransaction: session.inTransaction });
+  };
+  const fail = (i: number, error: unknown): void => {
+    outcomes[i] = 'error';
+    runner.failed(i, error);
+  };
+  const run = async (i: number): Promise<void> => {
+    if (!isDue(i)) return;
     try {
-      await runner.run(i, statement);
+      await runner.run(i, (steps[i] as Step).statement);
       outcomes[i] = 'ok';
     } catch (error) {
       if (error instanceof TransactionLost) throw error;
-      outcomes[i] = 'error';
-      runner.failed(i, error);
+      fail(i, error);
     }
   };
-  await runSteps(session, { count: steps.length, run, rewind: (step) => runner.rewind(step) });
-}
-
-/** @throws HttpError */
-function holds(input: unknown, outcomes: readonly string[], session: ClientSession): boolean {
-  const { cond, conds, step, type } = fieldsOf(input, 'a condition');
-  const holdsToo = (one: unknown): boolean => holds(one, outcomes, session);
-  switch (type) {
-    case 'ok':
-    case 'error':
-      return outcomes[Number(step)] === type;
-    case 'not':
-      return !holdsToo(cond);
-    case 'and':
-      return listOf(conds, 'conds').every(holdsToo);
-    case 'or':
-      return listOf(conds, 'conds').some(holdsToo);
-    case 'is_autocommit':
-      return !session.inTransaction;
+  try {
+    await runSteps(session, { count: steps.length, run, rewind: (step) => runner.rewind(step) });
+  } catch (error) {
+    if (!(error instanceof TransactionLost) || session.commits === commits) throw error;
+    // The client has to hear which steps are committed.
+    fail(outcomes.length - 1, error);
+    for (let i = outcomes.length; i < steps.length; i++) if (isDue(i)) fail(i, error);
   }
-  throw malformed(`there is no condition of the type ${String(type)}`);
 }

@@ -6,12 +6,11 @@ import { acceptedBy, tellSeen } from '../sessions/accepted-age.ts';
 import { AnswerSize } from '../sessions/answer-size.ts';
 import type { Sessions } from '../sessions/client-session.ts';
 import type { Opening } from '../sessions/idle-sessions.ts';
-import { TransactionLost } from '../sessions/outcomes.ts';
 import { whileConnected } from '../sessions/while-connected.ts';
-import { runBatch, stepsFrom } from './batch.ts';
+import { type Step, stepsFrom } from './batch.ts';
 import { CursorLines } from './cursor.ts';
 import { type Fields, listOf, parseBody } from './input.ts';
-import { runPipeline } from './pipeline.ts';
+import { runPipeline, type Stream } from './pipeline.ts';
 import { ownerOf, passOn } from './stream-owner.ts';
 import { Streams } from './streams.ts';
 
@@ -74,8 +73,10 @@ async function answerPipeline(
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
   const accepted = acceptedBy(exchange);
+  const returned = streams.untilReturned(opening, body.baton);
+  if (returned !== undefined) await returned;
   const stream = streams.take(opening, body.baton);
-  stream.session.accepted = accepted;
+  stream.session.beginRequest(accepted);
   const size = new AnswerSize(maxAnswerBytes);
   const results = await whileConnected(exchange.response, stream.session, () =>
     runPipeline(stream, requests, { size, extendedCodes }),
@@ -93,30 +94,36 @@ async function answerCursor(
   streams: Streams,
   parts: LibsqlParts,
 ): Promise<void> {
-  const { extendedCodes, onNameless } = parts;
+  const { extendedCodes, maxAnswerBytes, onNameless } = parts;
   const { response } = exchange;
   const opening = openingOf(exchange, onNameless);
   const body = await ownBody(exchange, parts);
   if (body === undefined) return;
   const { baton: given, batch } = body;
   const accepted = acceptedBy(exchange);
+  await streams.untilReturned(opening, given);
   const stream = streams.take(opening, given);
-  stream.session.accepted = accepted;
-  const steps = stepsFrom(batch, stream.texts);
+  const { session } = stream;
+  const steps = stepsOrClose(batch, stream);
+  session.beginRequest(accepted);
   const baton = streams.newBaton();
   response.setHeader('content-type', 'application/json');
-  const lines = new CursorLines(response, stream.session, { baton, extendedCodes });
-  try {
-    await whileConnected(exchange.response, stream.session, () =>
-      runBatch(stream.session, steps, lines),
-    );
-  } catch (error) {
-    stream.closed = error instanceof TransactionLost;
-    lines.broken(error);
-  }
-  streams.keep(opening, stream, baton);
-  tellSeen(response, stream.session);
+  const lines = new CursorLines(response, session, { baton, extendedCodes, maxAnswerBytes });
+  const running = lines.runAll(steps).finally(() => streams.keep(opening, stream, baton));
+  streams.lend(baton, { opening, hurry: () => lines.hurry(), ended: running.catch(() => {}) });
+  await running;
+  tellSeen(response, session);
   lines.end();
+}
+
+/** After an error of the whole request the client has no baton any more. @throws HttpError */
+function stepsOrClose(batch: unknown, stream: Stream): Step[] {
+  try {
+    return stepsFrom(batch, stream.texts);
+  } catch (error) {
+    stream.session.close();
+    throw error;
+  }
 }
 
 function openingOf({ identity, names }: Exchange, onNameless: () => void): Opening {

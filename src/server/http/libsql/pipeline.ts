@@ -14,7 +14,7 @@ import { type Statement, type StoredTexts, sqlFrom, statementFrom } from './stat
 export interface Stream {
   readonly session: ClientSession;
   readonly texts: StoredTexts;
-  /** The client has closed it, or its transaction is lost. */
+  /** The client has closed it. */
   closed: boolean;
 }
 
@@ -34,9 +34,11 @@ export async function runPipeline(
   const results: string[] = [];
   const told = (error: unknown): string =>
     `{"type":"error","error":${JSON.stringify(toldError(error, options.extendedCodes))}}`;
+  const actions: Action[] = [];
   const run = async (i: number): Promise<void> => {
     try {
-      const response = await answerTo(fieldsOf(requests[i], 'a request'), stream, options);
+      actions[i] ??= actionOf(requests[i], stream, options);
+      const response = await actions[i]();
       results[i] = `{"type":"ok","response":${response}}`;
     } catch (error) {
       if (error instanceof TransactionLost) throw error;
@@ -54,53 +56,73 @@ export async function runPipeline(
     // The later requests may rely on the transaction, so none of them is carried out.
     const text = told(error);
     for (let i = 0; i < requests.length; i++) results[i] ??= text;
-    stream.closed = true;
   }
   return results;
 }
 
-/** Carries out one request. Returns the response as JSON. */
-async function answerTo(
-  request: Fields,
-  stream: Stream,
-  options: PipelineOptions,
-): Promise<string> {
+/** Carries out one request, and returns the response as JSON. It may run again on the next leader. */
+type Action = () => Promise<string> | string;
+
+/** Reads a request. The stored texts change here and only once, so an action that runs again has the SQL that it had. */
+function actionOf(input: unknown, stream: Stream, options: PipelineOptions): Action {
+  try {
+    if (stream.closed) throw malformed('the stream is closed');
+    return validActionOf(fieldsOf(input, 'a request'), stream, options);
+  } catch (error) {
+    return () => Promise.reject(error);
+  }
+}
+
+/** @throws HttpError */
+function validActionOf(request: Fields, stream: Stream, options: PipelineOptions): Action {
   const { session, texts } = stream;
-  if (stream.closed) throw malformed('the stream is closed');
   switch (request.type) {
     case 'execute': {
       const statement = statementFrom(request.stmt, texts);
-      const result = new ResultText(options.size, statement.wantsRows);
-      const ran = await runBound(session, statement, result);
-      return `{"type":"execute","result":${result.end(ran)}}`;
+      return async () =>
+        `{"type":"execute","result":${await resultOf(session, statement, options)}}`;
     }
     case 'batch': {
       const steps = stepsFrom(request.batch, texts);
-      const runner = new BatchResult(session, options);
-      await runBatch(session, steps, runner);
-      return `{"type":"batch","result":${runner.text(steps.length)}}`;
+      return async () => {
+        const runner = new BatchResult(session, options);
+        await runBatch(session, steps, runner);
+        return `{"type":"batch","result":${runner.text(steps.length)}}`;
+      };
     }
-    case 'sequence':
-      await runScript(session, sqlFrom(request, texts));
-      break;
-    case 'describe':
-      return `{"type":"describe","result":${await described(session, sqlFrom(request, texts))}}`;
+    case 'sequence': {
+      const sql = sqlFrom(request, texts);
+      return () => runScript(session, sql).then(() => '{"type":"sequence"}');
+    }
+    case 'describe': {
+      const sql = sqlFrom(request, texts);
+      return async () => `{"type":"describe","result":${await described(session, sql)}}`;
+    }
     case 'store_sql':
       texts.set(request.sql_id, textOf(request.sql, 'sql'));
-      break;
+      return () => '{"type":"store_sql"}';
     case 'close_sql':
       texts.delete(request.sql_id);
-      break;
+      return () => '{"type":"close_sql"}';
     case 'get_autocommit':
-      return `{"type":"get_autocommit","is_autocommit":${!session.inTransaction}}`;
+      return () => `{"type":"get_autocommit","is_autocommit":${!session.inTransaction}}`;
     case 'close':
       stream.closed = true;
       session.close();
-      break;
+      return () => '{"type":"close"}';
     default:
       throw malformed(`there is no request of the type ${String(request.type)}`);
   }
-  return JSON.stringify({ type: request.type });
+}
+
+async function resultOf(
+  session: ClientSession,
+  statement: Statement,
+  { size }: PipelineOptions,
+): Promise<string> {
+  size.begin(statement.sql);
+  const result = new ResultText(size, statement.wantsRows);
+  return result.end(await runBound(session, statement, result));
 }
 
 async function described(session: ClientSession, sql: string): Promise<string> {
@@ -126,9 +148,7 @@ class BatchResult implements StepRunner {
   }
 
   async run(step: number, statement: Statement): Promise<void> {
-    const result = new ResultText(this.#options.size, statement.wantsRows);
-    const ran = await runBound(this.#session, statement, result);
-    this.#steps[step] = { result: result.end(ran) };
+    this.#steps[step] = { result: await resultOf(this.#session, statement, this.#options) };
   }
 
   failed(step: number, error: unknown): void {

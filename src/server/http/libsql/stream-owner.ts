@@ -3,6 +3,7 @@ import { type IncomingMessage, request as sendRequest } from 'node:http';
 import { type Dial, openSocket } from '../../../../packages/client/src/socket.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
 import type { Exchange } from '../exchange.ts';
+import { HttpError } from '../http-error.ts';
 import { seenHeader } from '../sessions/accepted-age.ts';
 import { expired } from './streams.ts';
 
@@ -42,7 +43,14 @@ export async function passOn(
     },
   });
   outgoing.end(body);
-  const [answer] = (await once(outgoing, 'response')) as [IncomingMessage];
+  // The other server has to notice when the client leaves, or drops a cursor.
+  response.once('close', () => socket.destroy());
+  const [answer] = (await once(outgoing, 'response').catch(() => {
+    const message =
+      'the server that has this stream was lost: the request may or may not have been carried out';
+    throw new HttpError(500, 'OUTCOME_UNKNOWN', message);
+  })) as [IncomingMessage];
+  outgoing.on('error', () => response.destroy());
   const seen = answer.headers[seenHeader];
   if (seen !== undefined) response.setHeader(seenHeader, seen);
   response.writeHead(answer.statusCode ?? 500, { 'content-type': 'application/json' });

@@ -14,6 +14,15 @@ interface Waiting {
   readonly timer: NodeJS.Timeout;
 }
 
+/** A cursor that is sending its rows. Its client knows the next baton already. */
+export interface OpenCursor {
+  readonly opening: Opening;
+  /** The client goes on with the stream: the cursor must not wait for it to read. */
+  hurry(): void;
+  /** The stream waits under the baton by then, unless it is closed. Never rejects. */
+  readonly ended: Promise<void>;
+}
+
 /**
  * The streams of libSQL's clients. Between two requests a stream waits under a *baton*: a secret name, which the answer tells, and
  * which the next request must bring.
@@ -22,10 +31,25 @@ export class Streams {
   readonly #sessions: Sessions;
   readonly #serverId: ServerId;
   readonly #waiting = new Map<string, Waiting>();
+  readonly #cursors = new Map<unknown, OpenCursor>();
 
   constructor(sessions: Sessions, serverId: ServerId) {
     this.#sessions = sessions;
     this.#serverId = serverId;
+  }
+
+  /** A cursor has the stream that will wait under this baton. */
+  lend(baton: string, cursor: OpenCursor): void {
+    this.#cursors.set(baton, cursor);
+    void cursor.ended.then(() => this.#cursors.delete(baton));
+  }
+
+  /** Call it before `take`. Resolves when the cursor that has the stream of this baton has ended. Undefined: there is none. */
+  untilReturned(opening: Opening, baton: unknown): Promise<void> | undefined {
+    const cursor = this.#cursors.get(baton);
+    if (cursor === undefined || !isSame(cursor.opening, opening)) return undefined;
+    cursor.hurry();
+    return cursor.ended;
   }
 
   /** The stream that waits under this baton, or a new one for null. @throws HttpError */
@@ -43,7 +67,7 @@ export class Streams {
 
   /** Keeps a stream for the next request, which must bring the baton. Returns it; null when the stream is closed. */
   keep(opening: Opening, stream: Stream, given?: string): string | null {
-    if (stream.closed) {
+    if (stream.closed || stream.session.lost) {
       stream.session.close();
       return null;
     }

@@ -1,6 +1,6 @@
 import { DqliteError } from '../../../base/errors.ts';
 import { HttpError } from '../http-error.ts';
-import { TransactionLost } from '../sessions/outcomes.ts';
+import { partlyCommitted, TransactionLost } from '../sessions/outcomes.ts';
 import { toldError } from '../sessions/told-error.ts';
 import type { Asked } from './statements.ts';
 
@@ -23,6 +23,21 @@ export function failureOf(error: unknown, details: HttpError['details'] = {}): H
   if (error instanceof HttpError) return error;
   const { code, extended_code, message } = toldError(error, false);
   return new HttpError(statusOf(code), extended_code ?? code, message, details);
+}
+
+/** The request has left a transaction open. */
+export function missingCommit(): HttpError {
+  const message =
+    'COMMIT is missing: a transaction must end in the request in which it begins, so it was rolled back';
+  return new HttpError(400, 'MISSING_COMMIT', message);
+}
+
+/** The failure of a script whose first `committed` statements are committed. The client must not send the same script again. */
+export function failureAfterCommits(error: unknown, committed: number): HttpError {
+  const { code, details, message, status } = failureOf(error);
+  const all = { ...details, committed };
+  if (status === 503) return failureOf(partlyCommitted(committed, message), all);
+  return new HttpError(status, code, message, all);
 }
 
 function statusOf(code: string): number {

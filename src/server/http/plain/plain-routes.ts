@@ -32,7 +32,7 @@ async function answerSql(exchange: Exchange, parts: PlainParts): Promise<void> {
   const opening = { database: names.database ?? '', identity };
   const accepted = acceptedBy(exchange);
   const session = new ClientSession(parts.sessions, opening);
-  session.accepted = accepted;
+  session.beginRequest(accepted);
   try {
     const [first] = statements;
     if (statements.length === 1 && first !== undefined) {

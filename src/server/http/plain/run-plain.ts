@@ -1,5 +1,5 @@
-import { onlyReads } from '../../../../packages/client/src/statement-starts.ts';
 import { jsonText } from '../../../base/json.ts';
+import { onlyReads } from '../../../base/sql-kinds.ts';
 import { type RowFormat, rowPrinter } from '../../../formats/row-printers.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
 import type { Value } from '../../../protocol/values.ts';
@@ -7,15 +7,23 @@ import type { AnswerSize } from '../sessions/answer-size.ts';
 import { runBound } from '../sessions/bound-statement.ts';
 import type { ClientSession } from '../sessions/client-session.ts';
 import { runSteps } from '../sessions/run-steps.ts';
-import type { Ran, Rows, RowsReader } from '../sessions/wire-session.ts';
+import { noReader, type Ran, type Rows, type RowsReader } from '../sessions/wire-session.ts';
 import { HeldText, type ResultTarget } from './answer-text.ts';
-import { failureOfStatement } from './failure.ts';
+import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';
 import { type Asked, areTransaction } from './statements.ts';
 
-const noReader: RowsReader = { take: () => {}, restart: () => true };
-
-/** Runs a statement, and writes its rows or what it has changed. @throws HttpError */
+/** Runs the only statement of a request, and writes its rows or what it has changed. @throws HttpError */
 export async function runOne(
+  session: ClientSession,
+  statement: Asked,
+  format: RowFormat,
+  target: ResultTarget,
+): Promise<void> {
+  await runStatement(session, statement, format, target);
+  if (session.inTransaction) throw missingCommit();
+}
+
+async function runStatement(
   session: ClientSession,
   statement: Asked,
   format: RowFormat,
@@ -57,9 +65,13 @@ export async function runSeveral(
   size: AnswerSize,
 ): Promise<string> {
   const results: string[] = [];
+  let committed = 0;
   const steps = statements.map((statement, i) => async () => {
+    const { commits } = session;
     const text = new HeldText(size);
-    await runOne(session, statement, format, text);
+    size.begin(statement.sql);
+    await runStatement(session, statement, format, text);
+    if (session.commits !== commits) committed = i + 1;
     results[i] = text.text.trimEnd();
   });
   const control = (sql: string) => async () => {
@@ -68,11 +80,16 @@ export async function runSeveral(
   const begin = statements.every(({ sql }) => onlyReads(sql)) ? 'BEGIN' : 'BEGIN IMMEDIATE';
   const isTransaction = areTransaction(statements);
   const all = isTransaction ? [control(begin), ...steps, control('COMMIT')] : steps;
-  await runSteps(session, {
-    count: all.length,
-    run: async (step) => all[step]?.(),
-    rewind: () => true,
-  });
+  try {
+    await runSteps(session, {
+      count: all.length,
+      run: async (step) => all[step]?.(),
+      rewind: () => true,
+    });
+    if (session.inTransaction) throw missingCommit();
+  } catch (error) {
+    throw committed > 0 ? failureAfterCommits(error, committed) : error;
+  }
   return format === 'json' ? `[${results.join(',\n')}]\n` : `${results.join('\n\n')}\n`;
 }
 

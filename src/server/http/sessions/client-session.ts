@@ -1,5 +1,5 @@
-import { onlyReads, startOf } from '../../../../packages/client/src/statement-starts.ts';
 import { DqliteError, errorTable } from '../../../base/errors.ts';
+import { onlyReads } from '../../../base/sql-kinds.ts';
 import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
 import type { Parameters } from '../../../protocol/parameters.ts';
 import type { FollowerSessions } from './follower-sessions.ts';
@@ -9,16 +9,19 @@ import {
   hasLostDatabase,
   isInDoubt,
   isRefusal,
+  isRollbackByServer,
   OutcomeUnknown,
   TransactionLost,
 } from './outcomes.ts';
+import { newState, type SessionState } from './session-state.ts';
+import { beginsReadOnly, mayCommit } from './statement-effects.ts';
 import type { Ran, RowsReader, StatementDetails, WireSession } from './wire-session.ts';
 
 /** How often a statement is sent again before the client gets the error. */
 const MAX_REPETITIONS = 10;
 
-/** Words that end a transaction. When the leader is lost meanwhile, the transaction may be committed. */
-const committingWords: ReadonlySet<string | undefined> = new Set(['COMMIT', 'END', 'RELEASE']);
+// https://www.sqlite.org/rescode.html
+const sqliteCode = { readOnly: 8, constraint: 19 } as const;
 
 /** Where the statements of HTTP clients run. */
 export interface Sessions {
@@ -27,9 +30,19 @@ export interface Sessions {
   readonly follower: FollowerSessions;
 }
 
+/** A request to a session. */
+interface Question<T> {
+  ask(session: WireSession): Promise<T>;
+  /** Gets the rows, if the request has any. */
+  readonly reader: RowsReader | undefined;
+  /** The request may commit something. */
+  readonly commits: boolean;
+}
+
 /**
- * The session of one HTTP client. It moves to the next leader when it has no transaction and no settings. Then a statement that
- * was certainly not executed is sent again, and the client hears nothing of it.
+ * The SQL connection of one HTTP client. It begins as a new connection, whichever session it gets. Between transactions it moves
+ * to the next leader, together with its settings and counts. Then a statement that was certainly not executed is sent again, and
+ * the client hears nothing of it.
  */
 export class ClientSession {
   readonly #sessions: Sessions;
@@ -38,13 +51,19 @@ export class ClientSession {
   #session: WireSession | undefined;
   /** A session on this server, while it follows and the client has only read. */
   #reader: WireSession | undefined;
-  /** The state of the session is gone. Every later statement fails, because it could rely on the state. */
+  /** After the last statement whose answer has arrived. */
+  #state = newState;
+  /** The transaction or the temporary tables are gone. Every later statement fails, because it could rely on them. */
   #lost: TransactionLost | undefined;
+  /** An error that SQLite would never give, so no client expects it. The rest of the HTTP request fails with it. */
+  #halted: Error | undefined;
+  /** The open transaction has begun as READONLY. */
+  #onlyReads = false;
   #closed = false;
-  /** How many statements may have changed something that is committed. See `runSteps`. */
+  /** How many statements may have committed something. See `runSteps`. */
   commits = 0;
   /** How new the data must be that this server answers with while it follows. */
-  accepted: Freshness = newest;
+  #accepted = newest;
   /** An entry of the log. A server that has applied it shows everything that the client has written. */
   seen = 0;
 
@@ -57,9 +76,11 @@ export class ClientSession {
     return this.#session?.inTransaction === true;
   }
 
-  /** The session has no transaction and no settings, so another one can take its place. */
-  get clean(): boolean {
-    return this.#lost === undefined && !this.inTransaction && this.#session?.bound !== true;
+  /** What another session needs to take the place of this one. Undefined: none can, because of a transaction or temporary tables. */
+  get portableState(): SessionState | undefined {
+    const isPortable =
+      this.#lost === undefined && !this.inTransaction && this.#state.irreplaceable === 0;
+    return isPortable ? this.#state : undefined;
   }
 
   /** The session cannot be used any more. */
@@ -67,26 +88,58 @@ export class ClientSession {
     return this.#lost !== undefined;
   }
 
+  /** An HTTP request begins. @param accepted how new the data must be that a follower answers it with */
+  beginRequest(accepted: Freshness): void {
+    this.#accepted = accepted;
+    this.#halted = undefined;
+  }
+
   /**
    * Runs a text with one statement.
    * @throws DqliteError for a failure that the statement has caused; TransactionLost; OutcomeUnknown
    */
-  async run(sql: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
-    const bytes = Buffer.from(sql);
-    const ran = await this.#ask(sql, reader, (session) => session.run(bytes, parameters, reader));
-    this.seen = Math.max(this.seen, ran.index ?? 0);
-    if (!this.inTransaction && !mayRunTwice(sql)) this.commits++;
-    return ran;
+  async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
+    const { inTransaction } = this;
+    const isReadOnly = beginsReadOnly(given);
+    const sql = isReadOnly ? 'BEGIN' : given;
+    if (!inTransaction) this.#onlyReads = isReadOnly;
+    else if (this.#onlyReads && !onlyReads(sql)) await this.#refuseWrite(sql);
+    const commits = mayCommit(sql, inTransaction);
+    const ask = (session: WireSession) => session.run(sql, parameters, reader);
+    try {
+      const ran = await this.#ask(sql, { ask, reader, commits });
+      this.seen = Math.max(this.seen, ran.index ?? 0);
+      if (commits && !this.inTransaction) this.commits++;
+      return ran;
+    } catch (error) {
+      if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
+      throw error;
+    }
   }
 
   /** Describes the first statement of a text. @throws as `run` */
   inspect(sql: string): Promise<StatementDetails> {
-    return this.#ask(sql, undefined, (session) => session.inspect(Buffer.from(sql)), true);
+    const ask = (session: WireSession) => session.inspect(sql);
+    return this.#ask(sql, { ask, reader: undefined, commits: false });
   }
 
-  /** Forgets that the state was lost: the statements that have made it run again. See `runSteps`. */
-  startAgain(): void {
+  /** Goes back to an earlier `portableState` after a loss: the statements since then run again. See `runSteps`. */
+  startAgain(state: SessionState): void {
     this.#lost = undefined;
+    this.#state = state;
+  }
+
+  /** The transaction is gone, and the client has not heard of it: no statement runs any more. */
+  giveUp(): void {
+    this.#lost ??= new TransactionLost(
+      'the transaction was rolled back, run it again from its start',
+    );
+  }
+
+  /** Ends the rows of the running statement, which only reads. The session and its transaction go on. */
+  stopRead(): void {
+    this.#session?.stop();
+    this.#reader?.stop();
   }
 
   /** Rolls back an open transaction. */
@@ -97,9 +150,7 @@ export class ClientSession {
     this.#reader = undefined;
     this.#closed = true;
     if (reader !== undefined) this.#sessions.follower.giveBack(this.#opening, reader);
-    if (session === undefined) return;
-    if (session.inTransaction || session.bound) session.close();
-    else this.#sessions.leader.giveBack(this.#opening, session);
+    if (session !== undefined) this.#sessions.leader.giveBack(this.#opening, session);
   }
 
   /** The client has left. Stops the statement that runs. */
@@ -111,35 +162,39 @@ export class ClientSession {
     this.#reader = undefined;
   }
 
-  /** @param changesNothing whatever `sql` says */
-  async #ask<T>(
-    sql: string,
-    reader: RowsReader | undefined,
-    ask: (session: WireSession) => Promise<T>,
-    changesNothing = false,
-  ): Promise<T> {
-    // A session on the leader has a state that the statement may read, such as the last rowid.
-    if (this.#session === undefined && this.#lost === undefined) {
-      const { follower } = this.#sessions;
-      if (follower.available && onlyReads(sql)) {
-        const answer = await this.#askHere(reader, ask);
-        if (answer !== undefined) return answer;
-      }
+  async #refuseWrite(sql: string): Promise<void> {
+    if ((await this.inspect(sql)).readOnly === 1) return;
+    throw DqliteError.fromSqlite(sqliteCode.readOnly, 'attempt to write a readonly database');
+  }
+
+  async #ask<T>(sql: string, question: Question<T>): Promise<T> {
+    if (this.#closed) throw clientHasLeft();
+    const ended = this.#halted ?? this.#lost;
+    if (ended !== undefined) throw ended;
+    const isNew = this.#session === undefined && this.#state === newState;
+    if (isNew && this.#sessions.follower.available && onlyReads(sql)) {
+      const answer = await this.#askHere(question);
+      if (answer !== undefined) return answer;
     }
-    return this.#repeating(changesNothing ? 'SELECT' : sql, reader, ask);
+    try {
+      return await this.#askLeader(question);
+    } catch (error) {
+      // The next steps may count on a PRAGMA or a BEGIN without a condition.
+      const halts =
+        error instanceof OutcomeUnknown || isRefusal(error) || isRollbackByServer(error);
+      if (halts) this.#halted = error as Error;
+      throw error;
+    }
   }
 
   /** Asks this server, which follows. Undefined: the leader has to answer. */
-  async #askHere<T>(
-    reader: RowsReader | undefined,
-    ask: (session: WireSession) => Promise<T>,
-  ): Promise<T | undefined> {
+  async #askHere<T>({ ask, reader }: Question<T>): Promise<T | undefined> {
     this.#reader ??= await this.#sessions.follower.take(this.#opening);
     if (this.#closed) this.abort();
     const session = this.#reader;
     if (session === undefined) return undefined;
     try {
-      await session.accept(this.accepted);
+      await session.accept(this.#accepted);
       return await ask(session);
     } catch (error) {
       if (this.#closed) throw clientHasLeft();
@@ -153,63 +208,66 @@ export class ClientSession {
     }
   }
 
-  async #repeating<T>(
-    sql: string,
-    reader: RowsReader | undefined,
-    ask: (session: WireSession) => Promise<T>,
-  ): Promise<T> {
+  async #askLeader<T>({ ask, commits, reader }: Question<T>): Promise<T> {
     for (let repetition = 0; ; repetition++) {
-      if (this.#lost !== undefined) throw this.#lost;
-      const wasClean = this.clean;
-      const session = await this.#present();
+      const isPortable = this.portableState !== undefined;
+      const { inTransaction } = this;
+      const session = this.#session?.usable === true ? this.#session : await this.#take();
       try {
-        return await ask(session);
+        const answer = await ask(session);
+        this.#state = session.state;
+        return answer;
       } catch (error) {
-        const outcome = await this.#outcomeOf(error, session, sql, wasClean);
-        const mayRepeat = outcome === 'not executed' && repetition < MAX_REPETITIONS;
+        const outcome = await outcomeOf(error, session, commits);
         if (this.#closed) throw clientHasLeft();
-        if (outcome === 'failed') throw error;
-        if (outcome === 'transaction lost') throw this.#lose(session);
+        if (outcome === 'failed') {
+          this.#state = session.state;
+          throw error;
+        }
         this.#drop(session);
-        if (outcome === 'unknown') throw outcomeUnknown();
-        if (!mayRepeat || reader?.restart() === false) throw DqliteError.of('notLeader');
+        if (outcome === 'unknown') {
+          if (this.#state.irreplaceable === 1) this.#lose(false);
+          throw outcomeUnknown();
+        }
+        if (!isPortable) throw this.#lose(inTransaction);
+        // The statement itself may be what SQLite fails on.
+        if (hasLostDatabase(error)) throw error;
+        if (repetition === MAX_REPETITIONS || reader?.restart() === false)
+          throw DqliteError.of('notLeader');
       }
     }
   }
 
-  /** What an error says about the statement, and about the session. `failed`: the session goes on. */
-  async #outcomeOf(
-    error: unknown,
-    session: WireSession,
-    sql: string,
-    wasClean: boolean,
-  ): Promise<'failed' | 'not executed' | 'transaction lost' | 'unknown'> {
-    if (hasLostDatabase(error)) {
-      if (!wasClean) return 'transaction lost';
-      this.#drop(session);
-      return 'failed';
+  /** Gets a session on the leader that has the state of this client. */
+  async #take(): Promise<WireSession> {
+    const { inTransaction, portableState } = this;
+    this.#session = undefined;
+    if (portableState === undefined) throw this.#lose(inTransaction);
+    for (let repetition = 0; ; repetition++) {
+      const session = await this.#sessions.leader.take(this.#opening);
+      this.#session = session;
+      if (this.#closed) {
+        this.abort();
+        throw clientHasLeft();
+      }
+      try {
+        const adopting = session.adopt(portableState);
+        if (adopting !== undefined) await adopting;
+        return session;
+      } catch (error) {
+        this.#drop(session);
+        // No statement may run without the settings.
+        if (repetition === MAX_REPETITIONS)
+          throw DqliteError.of('notLeader', (error as Error).message);
+      }
     }
-    const isRefused = isRefusal(error) || (await wasInterruptedByLoss(error, session));
-    if (!isRefused && !isInDoubt(error)) return 'failed';
-    if (wasClean) return isRefused || onlyReads(sql) ? 'not executed' : 'unknown';
-    return isRefused || !committingWords.has(startOf(sql)[0]) ? 'transaction lost' : 'unknown';
   }
 
-  async #present(): Promise<WireSession> {
-    if (this.#session?.usable === false) {
-      if (!this.clean) throw this.#lose(this.#session);
-      this.#session = undefined;
-    }
-    this.#session ??= await this.#sessions.leader.take(this.#opening);
-    if (this.#closed) this.abort();
-    if (this.#session === undefined) throw clientHasLeft();
-    return this.#session;
-  }
-
-  #lose(session: WireSession): TransactionLost {
-    this.#drop(session);
+  #lose(inTransaction: boolean): TransactionLost {
     this.#lost = new TransactionLost(
-      'the leader has changed: the transaction was rolled back, run it again from its start',
+      inTransaction
+        ? 'the leader has changed: the transaction was rolled back, run it again from its start'
+        : 'the leader has changed, and the temporary tables of this connection are gone: the statement was not executed, run it again on a new connection',
     );
     return this.#lost;
   }
@@ -221,17 +279,29 @@ export class ClientSession {
   }
 }
 
-/** The statement changes nothing, or has the same effect when it runs again. */
-function mayRunTwice(sql: string): boolean {
-  // Most statements need no closer look.
-  return /^select\s/i.test(sql) || onlyReads(sql) || startOf(sql)[0] === 'PRAGMA';
+/** What an error says about a request. `failed`: the session goes on. Otherwise it is gone, with its transaction. */
+async function outcomeOf(
+  error: unknown,
+  session: WireSession,
+  commits: boolean,
+): Promise<'failed' | 'not committed' | 'unknown'> {
+  if (isInDoubt(error)) return commits ? 'unknown' : 'not committed';
+  const isGone =
+    isRefusal(error) || hasLostDatabase(error) || (await wasInterruptedByLoss(error, session));
+  return isGone ? 'not committed' : 'failed';
+}
+
+/** A statement with ON CONFLICT FAIL commits the rows before the one that fails. */
+function mayHaveCommitted(error: unknown): boolean {
+  if (error instanceof OutcomeUnknown) return true;
+  return error instanceof DqliteError && (error.wire & 0xff) === sqliteCode.constraint;
 }
 
 /** A read ends with the same error after --statement-timeout and when its server stops leading. The next request tells. */
 async function wasInterruptedByLoss(error: unknown, session: WireSession): Promise<boolean> {
   if (!(error instanceof DqliteError) || error.wire !== errorTable.interrupted.wire) return false;
   try {
-    await session.inspect(Buffer.from('SELECT 1'));
+    await session.inspect('SELECT 1');
     return false;
   } catch (next) {
     return isRefusal(next) || isInDoubt(next);

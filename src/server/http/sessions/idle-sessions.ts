@@ -33,9 +33,12 @@ export class IdleSessions {
     }
   }
 
-  /** Takes back a session that has no transaction and no settings. */
+  /** Keeps a session, or closes it when something of its client would reach the next one. */
   giveBack(opening: Opening, session: WireSession): void {
-    if (!session.usable) return;
+    if (!session.reusable) {
+      session.close();
+      return;
+    }
     const key = keyOf(opening);
     const idle = this.#idle.get(key) ?? [];
     this.#idle.set(key, idle);

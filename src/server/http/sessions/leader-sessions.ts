@@ -33,7 +33,7 @@ export class LeaderSessions {
     return this.#idle.take(opening) ?? (await this.#open(opening));
   }
 
-  /** Takes back a session that has no transaction and no settings. */
+  /** Takes back a session. An open transaction is rolled back. */
   giveBack(opening: Opening, session: WireSession): void {
     this.#idle.giveBack(opening, session);
   }

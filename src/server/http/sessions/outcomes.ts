@@ -2,7 +2,7 @@ import { ClientError } from '../../../../packages/client/src/errors.ts';
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { SessionEnded } from './wire-session.ts';
 
-/** The open transaction is gone, and nothing of it was committed: the leader has changed. */
+/** The open transaction is gone, and nothing of it was committed; or the temporary tables are gone. The leader has changed. */
 export class TransactionLost extends Error {
   override readonly name = 'TransactionLost';
   readonly code = 'TRANSACTION_LOST';
@@ -31,6 +31,25 @@ export function isRefusal(error: unknown): boolean {
 export function isInDoubt(error: unknown): boolean {
   if (error instanceof SessionEnded) return true;
   return error instanceof DqliteError && error.wire === errorTable.leadershipLost.wire;
+}
+
+/** The server itself has rolled back the transaction, for example because it was idle for too long. */
+export function isRollbackByServer(error: unknown): boolean {
+  return error instanceof DqliteError && error.wire === errorTable.notRepeated.wire;
+}
+
+/** The error says that nothing has happened, and that the same request may succeed later. */
+export function invitesRepetition(error: unknown): error is Error {
+  if (error instanceof TransactionLost || isRefusal(error) || isRollbackByServer(error))
+    return true;
+  return error instanceof DqliteError && (error.wire & 0xff) === errorTable.busy.wire;
+}
+
+/** The error for a script of which only a part is committed. A client must not run the whole script again. */
+export function partlyCommitted(statements: number, cause: string): OutcomeUnknown {
+  return new OutcomeUnknown(
+    `the script is committed up to its statement ${statements}, and no further: ${cause}`,
+  );
 }
 
 /** SQLite has failed inside, and the session has no database any more. */

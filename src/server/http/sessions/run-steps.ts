@@ -1,5 +1,6 @@
 import type { ClientSession } from './client-session.ts';
 import { TransactionLost } from './outcomes.ts';
+import type { SessionState } from './session-state.ts';
 
 /** How often the steps are run again. */
 const MAX_RESTARTS = 5;
@@ -15,15 +16,18 @@ export interface Steps {
 
 /**
  * Runs steps in order. When the leader is lost within a transaction, the steps of the transaction run again on the next leader,
- * if the transaction began with one of these steps: nothing of it was committed.
+ * with the settings and counts that they had, if the transaction began with one of these steps: nothing of it was committed.
  * @throws TransactionLost, and what `run` throws
  */
 export async function runSteps(session: ClientSession, steps: Steps): Promise<void> {
   /** The last step before which the session had no transaction. */
-  let start: { readonly step: number; readonly commits: number } | undefined;
+  let start:
+    | { readonly step: number; readonly commits: number; readonly state: SessionState }
+    | undefined;
   let restarts = 0;
   for (let step = 0; step < steps.count; step++) {
-    if (session.clean) start = { step, commits: session.commits };
+    const state = session.portableState;
+    if (state !== undefined) start = { step, commits: session.commits, state };
     try {
       await steps.run(step);
     } catch (error) {
@@ -31,7 +35,7 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
       if (!(error instanceof TransactionLost) || start === undefined || !mayRestart) throw error;
       if (!steps.rewind(start.step)) throw error;
       restarts++;
-      session.startAgain();
+      session.startAgain(start.state);
       step = start.step - 1;
     }
   }

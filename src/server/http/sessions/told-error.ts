@@ -18,6 +18,7 @@ const codes = new Map<string, string>(
     statementTail: 'SQL_MANY_STATEMENTS',
     wrongParameters: 'ARGS_INVALID',
     notLeader: 'NO_LEADER',
+    notRepeated: 'TRANSACTION_LOST',
     transactionExpired: 'TRANSACTION_TIMEOUT',
   } satisfies { readonly [name in ErrorName]?: string }).map(([name, code]) => [
     errorTable[name as ErrorName].message,

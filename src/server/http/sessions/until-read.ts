@@ -1,13 +1,18 @@
 import type { ServerResponse } from 'node:http';
 
-/** Resolves when the client has read what was written, or is gone. Call it when `write` has returned false. */
-export function untilRead(response: ServerResponse): Promise<void> {
-  if (response.destroyed) return Promise.resolve();
+/**
+ * Resolves when the client has read what was written, or is gone, or the signal says that nobody should wait for it. Call it
+ * when `write` has returned false.
+ */
+export function untilRead(response: ServerResponse, signal?: AbortSignal): Promise<void> {
+  if (response.destroyed || signal?.aborted === true) return Promise.resolve();
   return new Promise((resolve) => {
-    const done = (): void => {
-      response.off('drain', done).off('close', done);
+    const end = (): void => {
+      response.off('drain', end).off('close', end);
+      signal?.removeEventListener('abort', end);
       resolve();
     };
-    response.on('drain', done).on('close', done);
+    response.on('drain', end).on('close', end);
+    signal?.addEventListener('abort', end);
   });
 }

@@ -1,13 +1,15 @@
 import { DqliteError } from '../../../base/errors.ts';
+import { pragmaOf } from '../../../base/sql-kinds.ts';
 import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
 import { Framer } from '../../../protocol/framer.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
-import { openFlag } from '../../../protocol/open-flags.ts';
-import type { Parameters } from '../../../protocol/parameters.ts';
+import { heededFlag, openFlag } from '../../../protocol/open-flags.ts';
+import { noParameters, type Parameters } from '../../../protocol/parameters.ts';
 import { type Request, requests } from '../../../protocol/requests.ts';
 import { decodeResponse, type Response, type ResponseOf } from '../../../protocol/responses.ts';
 import { Writer } from '../../../protocol/words.ts';
 import type { Link, LinkUser, OpenLink } from './link.ts';
+import { haveSameCounts, newState, type SessionState } from './session-state.ts';
 
 /** Some of the rows of a result. */
 export type Rows = ResponseOf<'describedRows'>['batch'];
@@ -24,6 +26,12 @@ export interface RowsReader {
   restart(): boolean;
 }
 
+/** Drops the rows of a statement. */
+export const noReader: RowsReader = { take: () => {}, restart: () => true };
+
+/** SQLITE_ERROR */
+const sqliteError = 1;
+
 /** The longest answer, which has at least one row in each message. */
 const MAX_ANSWER_BYTES = 1024 ** 3 + 4096;
 
@@ -36,13 +44,19 @@ export class SessionEnded extends Error {}
 export class WireSession implements LinkUser {
   /** An explicit transaction is open. */
   inTransaction = false;
-  /** The session has settings or temporary tables, which another one would lack. */
-  bound = false;
+  /** What the statements so far have left in the session. */
+  state = newState;
   readonly #framer = new Framer(MAX_ANSWER_BYTES);
   readonly #writer = new Writer();
   #accepted = newest;
   #link: Link | undefined;
   #ended = false;
+  /** The server sends `sessionState`, and knows SET_COUNTS. Older versions of dqlited do neither. */
+  #tellsState = false;
+  /** A SET_COUNTS leaves together with the next request. Its answer has not been read. */
+  #setsCounts = false;
+  /** `stopped`: an INTERRUPT has been sent, whose answer follows that of the statement. */
+  #statement: 'none' | 'running' | 'stopped' = 'none';
   #wake: (() => void) | undefined;
 
   /**
@@ -55,9 +69,11 @@ export class WireSession implements LinkUser {
     session.#link = await openLink(session);
     const filename = nameOfText(database);
     try {
-      session.#send({ kind: 'open', filename, flags: openFlag.describedRows | flags, vfs: '' });
+      const all = openFlag.describedRows | openFlag.toldState | flags;
+      session.#send({ kind: 'open', filename, flags: all, vfs: '' });
       const { described } = await session.#receive('database');
-      if (described === 1) return session;
+      session.#tellsState = (described & heededFlag.toldState) !== 0;
+      if ((described & heededFlag.describedRows) !== 0) return session;
       throw DqliteError.of(
         'unrecognizedSchema',
         'the leader is a server of C dqlite, or an old one',
@@ -71,6 +87,40 @@ export class WireSession implements LinkUser {
   /** False: it has ended, and another one has to be opened. */
   get usable(): boolean {
     return !this.#ended;
+  }
+
+  /** `adopt` can make the session what another client expects. */
+  get reusable(): boolean {
+    const { inTransaction, state } = this;
+    if (this.#ended || inTransaction || state.irreplaceable === 1 || state.settings.length > 0)
+      return false;
+    return this.#tellsState || haveSameCounts(state, newState);
+  }
+
+  /**
+   * Gives a reusable session the state of a client, which is `newState` unless the client comes from another session. Returns a
+   * promise only when it has to wait for the server.
+   * @throws DqliteError, SessionEnded
+   */
+  adopt(state: SessionState): Promise<void> | undefined {
+    if (this.#tellsState && !haveSameCounts(state, this.state)) {
+      const { changes, lastInsertRowid, totalChanges } = state;
+      requests.write(this.#writer, { kind: 'setCounts', changes, totalChanges, lastInsertRowid });
+      this.#setsCounts = true;
+    }
+    this.state = state;
+    return state.settings.length === 0 ? undefined : this.#makeSettings(state.settings);
+  }
+
+  async #makeSettings(settings: readonly string[]): Promise<void> {
+    for (const setting of settings) {
+      try {
+        await this.run(setting, noParameters, noReader);
+      } catch (error) {
+        // SQLite has refused the client this setting, too.
+        if (!(error instanceof DqliteError) || error.wire !== sqliteError) throw error;
+      }
+    }
   }
 
   get unreadBytes(): number {
@@ -88,30 +138,53 @@ export class WireSession implements LinkUser {
     this.#accepted = accepted;
   }
 
-  /** Runs a text with one statement. @throws DqliteError, SessionEnded */
-  async run(sql: Uint8Array, parameters: Parameters, reader: RowsReader): Promise<Ran> {
-    this.#send({ kind: 'run', database: 0n, sql, parameters });
-    for (;;) {
-      const response = await this.#next();
-      if (response.kind === 'ran') {
-        this.#setState(response);
-        return response;
-      }
-      const { batch } = this.#expect(response, 'describedRows');
+  /**
+   * Runs a text with one statement. When the reader throws, the statement is stopped, and the session goes on.
+   * @throws DqliteError, SessionEnded, or the error of the reader
+   */
+  async run(sql: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
+    if (!this.#tellsState) this.#guessState(sql);
+    this.#send({ kind: 'run', database: 0n, sql: Buffer.from(sql), parameters });
+    this.#statement = 'running';
+    let refusal: { readonly error: unknown } | undefined;
+    let response = await this.#next();
+    for (; response.kind === 'describedRows'; response = await this.#next()) {
+      if (this.#isStopped()) continue;
       try {
-        const reading = reader.take(batch);
+        const reading = reader.take(response.batch);
         if (reading !== undefined) await reading;
       } catch (error) {
-        // The rest of the answer is not read, so the session cannot be used for the next statement.
-        this.close();
-        throw error;
+        refusal = { error };
+        this.stop();
       }
     }
+    const isStopped = this.#isStopped();
+    this.#statement = 'none';
+    if (isStopped) await this.#receive('empty');
+    const ran = this.#expect(response, 'ran');
+    this.#noteEnd(ran);
+    if (!this.#tellsState && ran.rowsAffected > 0n) {
+      this.state = { ...this.state, changes: ran.rowsAffected, lastInsertRowid: ran.lastInsertId };
+    }
+    if (refusal !== undefined) throw refusal.error;
+    return ran;
+  }
+
+  /** Ends the rows of the running statement. It must be a read, or have sent rows: a write sends them when it is done. */
+  stop(): void {
+    if (this.#statement !== 'running' || this.#ended) return;
+    this.#statement = 'stopped';
+    this.#send({ kind: 'interrupt', database: 0n });
+  }
+
+  #isStopped(): boolean {
+    return this.#statement === 'stopped';
   }
 
   /** Describes the first statement of a text. @throws DqliteError, SessionEnded */
-  async inspect(sql: Uint8Array): Promise<StatementDetails> {
-    this.#send({ kind: 'inspect', database: 0n, sql });
+  async inspect(sql: string): Promise<StatementDetails> {
+    if (!this.#tellsState) this.#guessState(sql);
+    this.#send({ kind: 'inspect', database: 0n, sql: Buffer.from(sql) });
     return this.#receive('statementDetails');
   }
 
@@ -145,16 +218,25 @@ export class WireSession implements LinkUser {
     if (response.kind === kind) return response as ResponseOf<K>;
     if (response.kind === 'failure') throw failureOf(response.code, response.message);
     if (response.kind === 'locatedFailure') {
-      this.#setState(response);
+      this.#noteEnd(response);
       throw failureOf(response.code, response.message, Number(response.position));
     }
-    this.close();
-    throw new SessionEnded(`the server has answered with ${response.kind} instead of ${kind}`);
+    throw this.#outOfStep(`${response.kind} instead of ${kind}`);
   }
 
-  #setState({ inTransaction, bound }: { inTransaction: number; bound: number }): void {
+  #outOfStep(answer: string): SessionEnded {
+    this.close();
+    return new SessionEnded(`the server has sent ${answer}`);
+  }
+
+  #noteEnd({ inTransaction, bound }: { inTransaction: number; bound: number }): void {
     this.inTransaction = inTransaction === 1;
-    this.bound = bound === 1;
+    if (!this.#tellsState && bound === 1) this.state = { ...this.state, irreplaceable: 1 };
+  }
+
+  /** An older server leaves most settings out of `bound`. */
+  #guessState(sql: string): void {
+    if (pragmaOf(sql)?.argument !== undefined) this.state = { ...this.state, irreplaceable: 1 };
   }
 
   async #next(): Promise<Response> {
@@ -162,9 +244,13 @@ export class WireSession implements LinkUser {
       const frame = this.#framer.next();
       if (frame !== undefined) {
         const response = decodeResponse(frame);
-        if (response !== undefined) return response;
-        this.close();
-        throw new SessionEnded(`the server has sent an unknown answer (type ${frame.type})`);
+        if (response === undefined) throw this.#outOfStep(`an unknown answer (type ${frame.type})`);
+        if (this.#setsCounts) {
+          this.#setsCounts = false;
+          if (response.kind !== 'empty') throw this.#outOfStep(`${response.kind} instead of empty`);
+        } else if (response.kind === 'sessionState') this.state = response;
+        else return response;
+        continue;
       }
       if (this.#ended) throw new SessionEnded('the connection to the leader has ended');
       const more = new Promise<void>((resolve) => {

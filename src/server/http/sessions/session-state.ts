@@ -1,0 +1,21 @@
+import type { ResponseOf } from '../../../protocol/responses.ts';
+
+/** What a client's SQL connection holds beside an open transaction: see the message `sessionState`. */
+export type SessionState = Omit<ResponseOf<'sessionState'>, 'kind'>;
+
+/** The state of a new connection. */
+export const newState: SessionState = {
+  changes: 0n,
+  totalChanges: 0n,
+  lastInsertRowid: 0n,
+  irreplaceable: 0,
+  settings: [],
+};
+
+export function haveSameCounts(one: SessionState, other: SessionState): boolean {
+  return (
+    one.changes === other.changes &&
+    one.totalChanges === other.totalChanges &&
+    one.lastInsertRowid === other.lastInsertRowid
+  );
+}

@@ -1,0 +1,39 @@
+import { firstKeyword, leadingTokens, onlyReads, pragmaOf } from '../../../base/sql-kinds.ts';
+
+/** Pragmas that change the database when they have an argument. */
+const storedPragmas: ReadonlySet<string> = new Set([
+  'application_id',
+  'auto_vacuum',
+  'schema_version',
+  'user_version',
+]);
+
+/** Pragmas that may change the database in every form. */
+const writingPragmas: ReadonlySet<string> = new Set(['incremental_vacuum', 'optimize']);
+
+const committingWords: ReadonlySet<string> = new Set(['COMMIT', 'END', 'RELEASE']);
+const otherControlWords: ReadonlySet<string> = new Set(['BEGIN', 'ROLLBACK', 'SAVEPOINT']);
+
+/** Whether a statement may change the database. False only when its text leaves no doubt. */
+export function mayWrite(sql: string): boolean {
+  if (onlyReads(sql) || otherControlWords.has(firstKeyword(sql))) return false;
+  const pragma = pragmaOf(sql);
+  if (pragma === undefined) return true;
+  const { argument, name } = pragma;
+  return writingPragmas.has(name) || (argument !== undefined && storedPragmas.has(name));
+}
+
+/** Whether a statement may commit something. */
+export function mayCommit(sql: string, inTransaction: boolean): boolean {
+  return inTransaction ? committingWords.has(firstKeyword(sql)) : mayWrite(sql);
+}
+
+/** BEGIN TRANSACTION READONLY */
+const MAX_TOKENS_OF_BEGIN = 4;
+
+/** Whether a statement begins one of libSQL's transactions that only read. SQLite would take READONLY for a name, or for a mistake. */
+export function beginsReadOnly(sql: string): boolean {
+  if (firstKeyword(sql) !== 'BEGIN') return false;
+  const words = leadingTokens(sql, MAX_TOKENS_OF_BEGIN).slice(1);
+  return words.filter((word) => word !== 'TRANSACTION').join() === 'READONLY';
+}
