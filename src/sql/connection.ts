@@ -156,6 +156,8 @@ export class SqliteConnection implements Connection {
     if (file.idle) file.startsOnHead = true;
     let compiled = this.#compile(sql, offset);
     if (compiled.pointer < 0 && this.#hasOldSchema()) compiled = this.#compile(sql, offset);
+    if (compiled.pointer < 0 && this.#replacesModule(sql, offset))
+      compiled = this.#compile(sql, offset);
     const { pointer, tail } = compiled;
     if (pointer < 0) throw this.failure('compile');
     if (pointer === 0) return { statement: undefined, tail };
@@ -193,6 +195,14 @@ export class SqliteConnection implements Connection {
     const before = this.#schemaCookie;
     this.catchUp();
     return before !== this.#schemaCookie;
+  }
+
+  /** Whether a DROP TABLE has failed for lack of a module, for which a placeholder stands from now on. */
+  #replacesModule(sql: Uint8Array, offset: number): boolean {
+    const name = /^no such module: (.+)$/s.exec(this.core.errorMessage(this.pointer))?.[1];
+    if (name === undefined) return false;
+    const text = Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1', offset);
+    return /\bdrop\s+table\b/i.test(text) && this.core.placeholder.register(this.pointer, name);
   }
 
   catchUp(): void {

@@ -51,6 +51,8 @@ export const apiNames = [
   'sqlite3_backup_init',
   'sqlite3_backup_step',
   'sqlite3_backup_finish',
+  'sqlite3_create_module',
+  'sqlite3_declare_vtab',
 ] as const;
 
 /** These functions of a build. A returned pointer may be negative: convert it with `>>> 0`. */

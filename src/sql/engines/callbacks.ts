@@ -2,6 +2,7 @@ import { resultCode } from '../../vfs/sqlite-codes.ts';
 import type { Vfs } from '../../vfs/vfs.ts';
 import { authorize } from '../authorizer.ts';
 import type { EngineHost } from './host.ts';
+import type { PlaceholderModule } from './placeholder-module.ts';
 import { instantiate } from './small-modules.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
@@ -20,7 +21,7 @@ export type CompileWatcher = (
 type Callback = (...parameters: number[]) => number;
 
 /**
- * The functions that SQLite calls: those of `sqlite3_vfs` and `sqlite3_io_methods`, the authorizer and the progress handler.
+ * The functions that SQLite calls: those of `sqlite3_vfs`, `sqlite3_io_methods` and `sqlite3_module`, the authorizer and the progress handler.
  * callbacks.wat has their types.
  */
 export function callbacksFor(
@@ -30,6 +31,7 @@ export function callbacksFor(
   ioMethods: number,
   shouldStop: (connection: number) => boolean,
   compiles: CompileWatcher,
+  placeholder: PlaceholderModule,
 ) {
   const callbacks = {
     xOpen: (_vfs, _name, file, flags, flagsTarget) => {
@@ -41,6 +43,7 @@ export function callbacksFor(
     },
     ...fileSystemCallbacks(vfs, memory, host),
     ...fileCallbacks(vfs),
+    ...placeholder.callbacks,
     authorize: (connection, code, first, second, database) => {
       const answer = authorize(memory, code, first, second, database);
       if (answer === resultCode.ok) compiles(connection, code, first, second, database);

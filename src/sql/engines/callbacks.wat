@@ -23,6 +23,11 @@
   (func (export "xSectorSize") (import "js" "xSectorSize") (param i32) (result i32))
   (func (export "xDeviceCharacteristics") (import "js" "xDeviceCharacteristics") (param i32) (result i32))
 
+  ;; sqlite3_module: https://www.sqlite.org/c3ref/module.html
+  (func (export "xConnect") (import "js" "xConnect") (param i32 i32 i32 i32 i32 i32) (result i32))
+  (func (export "xBestIndex") (import "js" "xBestIndex") (param i32 i32) (result i32))
+  (func (export "xDisconnect") (import "js" "xDisconnect") (param i32) (result i32))
+
   ;; sqlite3_set_authorizer and sqlite3_progress_handler
   (func (export "authorize") (import "js" "authorize") (param i32 i32 i32 i32 i32 i32) (result i32))
   (func (export "progress") (import "js" "progress") (param i32) (result i32))

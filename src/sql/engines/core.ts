@@ -14,6 +14,7 @@ import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
 import { type Circumstances, type EngineHost, RepeatableHost } from './host.ts';
 import type { EngineLimits } from './limits.ts';
+import { PlaceholderModule } from './placeholder-module.ts';
 import { beforeRandomFunctions } from './random-functions.ts';
 import { packerFor, type RowPacker } from './row-packer.ts';
 import { TextArea } from './text-area.ts';
@@ -42,6 +43,7 @@ export class SqliteCore {
   readonly text: TextArea;
   readonly counts: ConnectionCounts;
   readonly vfs: Vfs;
+  readonly placeholder: PlaceholderModule;
   /** The time and the random numbers that statements see. */
   readonly chance: RepeatableHost;
   /** The address behind the last statement that `prepare` has compiled. */
@@ -93,13 +95,15 @@ export class SqliteCore {
     };
     const compiles: CompileWatcher = (pointer, code, first, second, database) =>
       this.#connections.get(pointer)?.uses.note(memory, code, first, second, database);
+    this.placeholder = new PlaceholderModule(build);
     const pointers = build.install(
-      callbacksFor(this.vfs, memory, this.chance, ioMethods, stops, compiles),
+      callbacksFor(this.vfs, memory, this.chance, ioMethods, stops, compiles, this.placeholder),
     );
     registerVfs(build, pointers, ioMethods);
     beforeRandomFunctions(build, () => {
       if (this.chance.draws()) this.#forgetSeed();
     });
+    this.placeholder.setMethods(pointers);
     this.#callbacks = pointers;
     this.text = new TextArea(memory);
     // The same name for every database. SQLite would treat a client's name like ":memory:" in a special way.
