@@ -7,23 +7,44 @@ import { Notice } from '../parts/notice.tsx';
 import { Table } from '../parts/table.tsx';
 import { quoted, runSql, textOf } from '../sql.ts';
 
+/** More rows than this make the page slow, which is drawn again every two seconds. */
+const MAX_ROWS = 200;
+
 /** The databases with their size and use. With a name in the address: the tables of that database. */
 export function Databases({ live: { status }, rest: [chosen] }: PageProps) {
   const { problem, value = [] } = usePolled<Database[]>('/api/databases', 2000);
   const leads = status.state === 'leader';
+  const [filter, setFilter] = useState('');
   if (chosen)
     return (
       <Tables database={chosen} sizeBytes={value.find(({ name }) => name === chosen)?.sizeBytes} />
     );
+  const found = value.filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()));
   return (
     <section class="panel">
       <h1>Databases</h1>
       {problem && <Notice tone="bad">{problem}</Notice>}
+      {(value.length > MAX_ROWS || filter !== '') && (
+        <p>
+          <input
+            type="search"
+            aria-label="Part of a name"
+            placeholder="Part of a name"
+            value={filter}
+            onInput={({ currentTarget }) => setFilter(currentTarget.value)}
+          />{' '}
+          {found.length > MAX_ROWS && `The ${MAX_ROWS} largest of ${number(found.length)}`}
+        </p>
+      )}
       <Table
         label="Databases"
-        rows={[...value].sort((a, b) => b.sizeBytes - a.sizeBytes)}
+        rows={found.sort((a, b) => b.sizeBytes - a.sizeBytes).slice(0, MAX_ROWS)}
         keyOf={({ name }) => name}
-        empty="There are none yet. The first write creates a database."
+        empty={
+          value.length > 0
+            ? 'No name has this part.'
+            : 'There are none yet. The first write creates a database.'
+        }
         columns={[
           {
             title: 'Name',
