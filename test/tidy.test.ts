@@ -116,7 +116,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   cli: [
     ...['base', 'native', 'protocol', 'formats', 'client', 'admin', 'archive', 'gateway/ports'],
     ...['certificates', 'server/process', 'server/settings', 'server/tls', 'server/access'],
-    ...['server/observe', 'server/offline'],
+    ...['server/observe', 'server/offline', 'server/sql'],
   ],
   embedded: ['base', 'native', 'client'],
   testing: ['native', 'client', 'embedded'],
@@ -321,6 +321,7 @@ t.test('every source file exports something and every test tests', (t) => {
     'src/server/backup/archive-worker.ts',
     'src/server/scrub/scrub-worker.ts',
     'src/cli/demo/server-worker.ts',
+    'src/cli/sqlite-file/examination-worker.ts',
     'packages/console/src/main.tsx',
   ];
   const silent = sources.filter((path) => !entries.includes(path) && !/^export /m.test(read(path)));

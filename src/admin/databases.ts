@@ -1,133 +1,184 @@
-import { Connection } from '../../packages/client/src/connection.ts';
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
-import { connectToLeader, REFUSED_FOR_MS, ServerList } from '../../packages/client/src/leader.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
-import { UsageError } from '../base/errors.ts';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import { errorTable, Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { textOfName } from '../protocol/kinds.ts';
-import { dumpFiles } from './dump.ts';
+import { nameOfText } from '../protocol/kinds.ts';
+import { type ListedDatabase, listDatabases } from './database-list.ts';
+import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { loadFile } from './load.ts';
+import { integerOf, LockedDatabase } from './locked-database.ts';
 
-/** A database, as a server lists it. */
-export interface ListedDatabase {
-  readonly name: string;
-  readonly sizeBytes: number;
-  /** Milliseconds since 1970. Undefined: nothing was written since the server has started. */
-  readonly writtenMs: number | undefined;
-}
+/** Gets the bytes that are copied, and those of the whole database. */
+export type CopyProgress = (doneBytes: number, totalBytes: number) => void;
 
-/** The largest part of a database that is sent at a time. */
+/** The size of the parts in which a database is sent. */
 const PART_BYTES = 1024 ** 2;
 
-/** The databases that the server at `address` has, by name. It need not be the leader. */
-export async function listDatabases(
-  address: string,
-  signal: AbortSignal | undefined,
-  dial: Dial,
-): Promise<readonly ListedDatabase[]> {
-  const connection = await Connection.open(address, signal, dial);
-  try {
-    const { databases } = await connection.ask({ kind: 'list', format: 1n }, 'databases', signal);
-    const listed = databases.map(({ name, sizeBytes, writtenMs }) => ({
-      name: textOfName(name),
-      sizeBytes,
-      writtenMs: writtenMs === 0 ? undefined : writtenMs,
-    }));
-    return listed.sort((a, b) => (a.name < b.name ? -1 : 1));
-  } finally {
-    connection.close();
-  }
-}
+/** A server of an older release is asked for the tables of this many databases at a time. */
+const COUNTED_AT_ONCE = 16;
 
-/** Changes whole databases of a cluster. */
+const countTables =
+  "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
+
+/** Lists and changes whole databases of a cluster. */
 export class Databases {
-  readonly #servers: readonly string[];
-  readonly #dial: Dial;
-  readonly #signal: AbortSignal | undefined;
+  readonly #leader: LeaderAccess;
 
-  constructor(servers: readonly string[], dial: Dial, signal: AbortSignal | undefined) {
-    this.#servers = servers;
-    this.#dial = dial;
-    this.#signal = signal;
+  constructor(leader: LeaderAccess) {
+    this.#leader = leader;
+  }
+
+  /** All databases, with the numbers of their tables. */
+  async list(): Promise<readonly ListedDatabase[]> {
+    const listed = [...(await this.#listed())];
+    const waiting = listed.entries();
+    const count = async (): Promise<void> => {
+      for (const [i, database] of waiting) {
+        if (database.tables !== undefined) continue;
+        listed[i] = { ...database, tables: await this.#tablesOf(database.name) };
+      }
+    };
+    await Promise.all(Array.from({ length: COUNTED_AT_ONCE }, count));
+    return listed;
   }
 
   /** Deletes a database with everything in it. */
   async drop(name: string): Promise<void> {
-    await this.#with(name, async (database) => {
-      await database.exec('BEGIN IMMEDIATE', [], this.#signal);
-      await this.#delete(database);
+    await this.#existing(name);
+    await LockedDatabase.with(this.#leader, name, async (locked) => {
+      await locked.markDeleted();
+      await locked.commit();
     });
   }
 
-  /** Makes a database with the same content. `onProgress` gets bytes. */
-  async copy(from: string, to: string, onProgress: (done: number, all: number) => void) {
-    await this.#with(from, ({ address }) => this.#copy(address, from, to, onProgress));
+  /** Makes a new database with every write that was acknowledged before. */
+  async copy(from: string, to: string, onProgress: CopyProgress): Promise<void> {
+    await this.#leader.repeating(async () => {
+      await this.#checkNames(from, to);
+      await this.#copy(from, to, onProgress);
+    });
   }
 
-  /** Gives a database another name. Writes wait meanwhile. If this is interrupted, there may be two, and nothing is lost. */
-  async rename(from: string, to: string, onProgress: (done: number, all: number) => void) {
-    await this.#with(from, async (database) => {
-      await database.exec('BEGIN IMMEDIATE', [], this.#signal);
-      await this.#copy(database.address, from, to, onProgress);
-      await this.#delete(database);
+  /**
+   * Gives a database another name: copies and deletes it under its write lock. When the lock is lost in between, the copy is deleted instead. If
+   * this process ends in between, both stay.
+   */
+  async rename(from: string, to: string, onProgress: CopyProgress): Promise<void> {
+    await this.#leader.repeating(async () => {
+      await this.#checkNames(from, to);
+      let content: bigint | undefined;
+      let isCommitting = false;
+      try {
+        await LockedDatabase.with(this.#leader, from, async (locked) => {
+          content = await this.#copy(from, to, onProgress);
+          await locked.markDeleted();
+          isCommitting = true;
+          await locked.commit();
+        });
+      } catch (error) {
+        if (content === undefined) throw error;
+        // After a deletion, a writer may have made a new database with the old name. Then only the copy has the data.
+        const mayBeDeleted = isCommitting && isUncertain(error);
+        const isGone = await this.#dropUnchanged(mayBeDeleted ? from : to, content);
+        if (!isGone) throw bothExist(from, to, error as Error);
+        if (!mayBeDeleted) throw error;
+      }
     });
   }
 
   /** Gives back the space of what was deleted. Returns the size before and after. */
   async vacuum(name: string): Promise<{ before: number; after: number }> {
-    return this.#with(name, async (database, before) => {
-      await database.exec('VACUUM', [], this.#signal);
-      const after = await this.#find(database.address, name);
-      return { before, after: after?.sizeBytes ?? 0 };
+    const { signal } = this.#leader;
+    const before = await this.#existing(name);
+    await this.#leader.withConnection(async (connection) => {
+      const database = await DatabaseConnection.open(connection, name, signal);
+      await database.exec('VACUUM', [], signal);
+    });
+    const after = await this.#find(name);
+    return { before: before.sizeBytes, after: after?.sizeBytes ?? 0 };
+  }
+
+  /** The databases, as a leader has them that has applied its log. */
+  #listed(): Promise<readonly ListedDatabase[]> {
+    const { dial, signal } = this.#leader;
+    return this.#leader.repeating(async () => {
+      const confirmed = await this.#leader.openDumps();
+      confirmed.close();
+      return listDatabases(confirmed.address, signal, dial);
     });
   }
 
-  /** Calls `work` with a connection to the leader and the size of the database. @throws UsageError when it does not exist */
-  async #with<T>(
-    name: string,
-    work: (database: DatabaseConnection, sizeBytes: number) => Promise<T>,
-  ): Promise<T> {
-    const servers = new ServerList(this.#servers, this.#dial);
-    const connection = await connectToLeader(servers, this.#signal, REFUSED_FOR_MS);
+  async #find(name: string): Promise<ListedDatabase | undefined> {
+    return (await this.#listed()).find((database) => database.name === name);
+  }
+
+  async #existing(name: string): Promise<ListedDatabase> {
+    const found = await this.#find(name);
+    if (found === undefined) throw new UsageError(`there is no database "${name}"`);
+    return found;
+  }
+
+  async #checkNames(from: string, to: string): Promise<void> {
+    await this.#existing(from);
+    if ((await this.#find(to)) !== undefined) throw existsAlready(to);
+  }
+
+  #tablesOf(name: string): Promise<number> {
+    const { signal } = this.#leader;
+    return this.#leader.withConnection(async (connection) => {
+      const database = await DatabaseConnection.open(connection, name, signal);
+      return Number(await integerOf(database, countTables, signal));
+    });
+  }
+
+  /** Returns `PagesDigest.content` of both databases. */
+  async #copy(from: string, to: string, onProgress: CopyProgress): Promise<bigint> {
+    const leader = this.#leader;
+    const dumps = await leader.openDumps();
     try {
-      const found = await this.#find(connection.address, name);
-      if (found === undefined) throw new UsageError(`there is no database "${name}"`);
-      const database = await DatabaseConnection.open(connection, name, this.#signal);
-      return await work(database, found.sizeBytes);
+      const { chunks, sizeBytes } = await dumps.image(nameOfText(from));
+      const { content } = await loadFile(
+        { pageCount: sizeBytes / pageBytes, pages: () => wholePages(chunks) },
+        {
+          leader,
+          database: to,
+          onlyNew: true,
+          onProgress: (pages) => onProgress(pages * pageBytes, sizeBytes),
+        },
+      );
+      return content;
+    } catch (error) {
+      const exists =
+        error instanceof ClientError && error.message === errorTable.databaseExists.message;
+      throw exists ? existsAlready(to) : error;
     } finally {
-      connection.close();
+      dumps.close();
     }
   }
 
-  async #find(address: string, name: string): Promise<ListedDatabase | undefined> {
-    const databases = await listDatabases(address, this.#signal, this.#dial);
-    return databases.find((database) => database.name === name);
+  /** Deletes a database if it has this content. False: the database has another one, or the cluster does not answer. */
+  #dropUnchanged(name: string, content: bigint): Promise<boolean> {
+    const attempt = async (locked: LockedDatabase): Promise<boolean> => {
+      if ((await this.#find(name)) === undefined) return true;
+      if ((await locked.content()) !== content) return false;
+      await locked.markDeleted();
+      await locked.commit();
+      return true;
+    };
+    return this.#leader
+      .repeating(() => LockedDatabase.with(this.#leader, name, attempt))
+      .catch(() => false);
   }
+}
 
-  async #delete(database: DatabaseConnection): Promise<void> {
-    await database.exec('PRAGMA delete_database', [], this.#signal);
-    await database.exec('COMMIT', [], this.#signal);
-  }
+function existsAlready(name: string): UsageError {
+  return new UsageError(`there is a database "${name}" already: drop it first`);
+}
 
-  async #copy(
-    leader: string,
-    from: string,
-    to: string,
-    onProgress: (done: number, all: number) => void,
-  ): Promise<void> {
-    if ((await this.#find(leader, to)) !== undefined) {
-      throw new UsageError(`there is a database "${to}" already: drop it first`);
-    }
-    for await (const { sizeBytes, chunks } of dumpFiles(leader, from, this.#signal, this.#dial)) {
-      // The second file is the write-ahead log, which is empty.
-      if (sizeBytes === 0) continue;
-      const file = { pageCount: sizeBytes / pageBytes, pages: () => wholePages(chunks) };
-      await loadFile(file, {
-        ...{ servers: [leader], database: to, dial: this.#dial, signal: this.#signal },
-        onProgress: (pages) => onProgress(pages * pageBytes, sizeBytes),
-      });
-    }
-  }
+function bothExist(from: string, to: string, cause: Error): Failure {
+  return new Failure(
+    `the rename was interrupted (${cause.message}), and no write is lost: ${to} has a whole copy, and ${from} may exist too, with later writes; compare them, and drop one`,
+  );
 }
 
 async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {

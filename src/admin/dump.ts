@@ -3,28 +3,25 @@ import { handshakeWord } from '../../packages/client/src/connection.ts';
 import { refuseNul } from '../../packages/client/src/conversions.ts';
 import { errorOfSignal } from '../../packages/client/src/deadline.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
-import { connectionError, type Dial, openSocket } from '../../packages/client/src/socket.ts';
-import { WireError } from '../base/errors.ts';
+import { type Dial, openSocket } from '../../packages/client/src/socket.ts';
+import { errorTable, Failure } from '../base/errors.ts';
+import { loadHashing } from '../base/hashing.ts';
 import { connectTo } from '../native/endpoints.ts';
-import type { Frame } from '../protocol/framer.ts';
-import { nameOfText, textOfName } from '../protocol/kinds.ts';
-import { requests } from '../protocol/requests.ts';
-import { decodeResponse, type Response } from '../protocol/responses.ts';
-import { Writer, wordBytes } from '../protocol/words.ts';
+import { nameOfText } from '../protocol/kinds.ts';
+import { PagesDigest } from '../protocol/pages-digest.ts';
+import { type Request, requests } from '../protocol/requests.ts';
+import { Writer } from '../protocol/words.ts';
+import { type DumpedFile, DumpInput } from './dump-input.ts';
 
-/** The types of the two answers to DUMP. */
-const FAILURE = 0;
-const FILES = 9;
-/** A longer answer is not a FAILURE. */
-const MAX_FAILURE_BYTES = 64 * 1024;
-/** The name of a file is the name of a database, which has 504 bytes at most, with or without `-wal`. */
-const MAX_NAME_BYTES = 1024;
-
-/** A file of a dump. `chunks` returns its bytes as they arrive. */
-export interface DumpedFile {
-  readonly name: string;
+/** A database that arrives from a server. */
+export interface DumpedImage {
   readonly sizeBytes: number;
+  /** The bytes of the file. @throws Failure after the last chunk, when they are not those of the server */
   readonly chunks: AsyncIterable<Buffer>;
+  /** Of the chunks so far. */
+  readonly digest: PagesDigest;
+  /** The server sends its own digest. C servers and older releases do not. */
+  readonly isCompared: boolean;
 }
 
 /**
@@ -38,107 +35,121 @@ export async function* dumpFiles(
   dial: Dial = connectTo,
 ): AsyncGenerator<DumpedFile> {
   refuseNul(database);
-  const socket = await openSocket(address, signal, dial);
-  const abort = (): void => {
-    socket.destroy(signal === undefined ? undefined : errorOfSignal(signal));
-  };
-  signal?.addEventListener('abort', abort);
+  const connection = await DumpConnection.open(address, signal, dial);
   try {
-    const writer = new Writer();
-    requests.write(writer, { kind: 'dump', filename: nameOfText(database) });
-    socket.write(Buffer.concat([handshakeWord, writer.takeBytes()]));
-    const input = new Input(socket, address);
-    await input.header();
-    const count = await input.word();
-    for (let i = 0; i < count; i++) {
-      const name = textOfName((await input.text()).toString('latin1'));
-      const sizeBytes = await input.word();
-      yield { name, sizeBytes, chunks: input.chunks(sizeBytes) };
-    }
+    yield* connection.files(nameOfText(database));
   } finally {
-    signal?.removeEventListener('abort', abort);
-    socket.destroy();
+    connection.close();
   }
 }
 
-/** Reads the parts of a FILES answer from a socket. The answer may be too long for the memory. */
-class Input {
-  readonly #chunks: AsyncIterator<Buffer>;
-  readonly #address: string;
-  #rest: Buffer = Buffer.alloc(0);
+/** A connection for dumps, one after the other. Names of databases have one character for each byte. After a failure, close it. */
+export class DumpConnection {
+  readonly address: string;
+  readonly #socket: Socket;
+  readonly #input: DumpInput;
+  #knowsDigests = true;
 
-  constructor(socket: Socket, address: string) {
-    this.#chunks = socket[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
-    this.#address = address;
+  static async open(
+    address: string,
+    signal: AbortSignal | undefined,
+    dial: Dial,
+  ): Promise<DumpConnection> {
+    return new DumpConnection(address, await openSocket(address, signal, dial), signal);
   }
 
-  /** Reads the header of the answer. @throws ClientError with the code of a FAILURE */
-  async header(): Promise<void> {
-    const header = await this.#take(wordBytes);
-    const bodyBytes = header.readUInt32LE(0) * wordBytes;
-    const [type = 0, schema = 0] = [header[4], header[5]];
-    if (type === FILES) return;
-    if (type === FAILURE && bodyBytes <= MAX_FAILURE_BYTES) {
-      const failure = this.#decoded({ type, schema, body: await this.#take(bodyBytes) });
-      if (failure?.kind === 'failure') throw ClientError.ofFailure(failure.code, failure.message);
+  private constructor(address: string, socket: Socket, signal: AbortSignal | undefined) {
+    this.address = address;
+    this.#socket = socket;
+    this.#input = new DumpInput(socket, address);
+    const abort = (): void => void socket.destroy(signal && errorOfSignal(signal));
+    signal?.addEventListener('abort', abort);
+    socket.once('close', () => signal?.removeEventListener('abort', abort));
+    // The next read reports the error.
+    socket.on('error', () => {});
+    socket.write(handshakeWord);
+  }
+
+  /**
+   * Makes sure that later dumps have every write that was acknowledged before. A server may still believe that it leads, or lead and not have
+   * applied its log yet. C servers cannot say so. @throws ClientError `notLeader`
+   */
+  async confirmLeader(): Promise<void> {
+    this.#send({ kind: 'newestEntry', unused: 0n });
+    await this.#answerIfKnown();
+  }
+
+  /** See `dumpFiles`. */
+  async *files(filename: string): AsyncGenerator<DumpedFile> {
+    this.#send({ kind: 'dump', filename });
+    if ((await this.#input.answer()) !== 'files') throw this.#input.unexpected();
+    for (let left = await this.#input.word(); left > 0; left--) yield await this.#input.file();
+  }
+
+  /** Begins to copy a database. Read all its chunks before the next call. */
+  async image(filename: string): Promise<DumpedImage> {
+    const digest = new PagesDigest(await loadHashing());
+    const kind = await this.#askForImage(filename);
+    const isCompared = kind === 'checkedFiles';
+    const hasFiles = isCompared || kind === 'files';
+    if (!hasFiles || (await this.#input.word()) !== 2n) throw this.#input.unexpected();
+    const file = await this.#input.file();
+    const chunks = this.#checkedChunks(file, digest, isCompared);
+    return { sizeBytes: file.sizeBytes, chunks, digest, isCompared };
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  async #askForImage(filename: string): Promise<string> {
+    if (this.#knowsDigests) {
+      this.#send({ kind: 'checkedDump', filename });
+      const kind = await this.#answerIfKnown();
+      if (kind !== undefined) return kind;
+      this.#knowsDigests = false;
     }
-    throw this.#unexpected();
+    this.#send({ kind: 'dump', filename });
+    return this.#input.answer();
   }
 
-  #decoded(frame: Frame): Response | undefined {
-    try {
-      return decodeResponse(frame);
-    } catch (error) {
-      throw error instanceof WireError ? this.#unexpected() : error;
-    }
-  }
-
-  async word(): Promise<number> {
-    return Number((await this.#take(wordBytes)).readBigUInt64LE(0));
-  }
-
-  /** The bytes of a text, without the zero at its end. */
-  async text(): Promise<Buffer> {
-    let text = Buffer.alloc(0);
-    while (!text.includes(0)) {
-      if (text.length > MAX_NAME_BYTES) throw this.#unexpected();
-      text = Buffer.concat([text, await this.#take(wordBytes)]);
-    }
-    return text.subarray(0, text.indexOf(0));
-  }
-
-  async *chunks(sizeBytes: number): AsyncGenerator<Buffer> {
-    let left = sizeBytes;
-    while (left > 0) {
-      if (this.#rest.length === 0) this.#rest = await this.#more();
-      const chunk = this.#rest.subarray(0, left);
-      this.#rest = this.#rest.subarray(chunk.length);
-      left -= chunk.length;
+  async *#checkedChunks(
+    { chunks }: DumpedFile,
+    digest: PagesDigest,
+    isCompared: boolean,
+  ): AsyncGenerator<Buffer> {
+    for await (const chunk of chunks) {
+      digest.add(chunk);
       yield chunk;
     }
-  }
-
-  async #take(size: number): Promise<Buffer> {
-    while (this.#rest.length < size) {
-      this.#rest = Buffer.concat([this.#rest, await this.#more()]);
+    const log = await this.#input.file();
+    if (log.sizeBytes > 0) {
+      throw new Failure(
+        `${this.address} sends a write-ahead log, which this command cannot add to the file: use the dqlite shell`,
+      );
     }
-    const taken = this.#rest.subarray(0, size);
-    this.#rest = this.#rest.subarray(size);
-    return taken;
+    if (isCompared && (await this.#input.word()) !== digest.value) {
+      throw new Failure(
+        `the pages that have arrived are not those that ${this.address} has sent: check the network, and try again`,
+      );
+    }
   }
 
-  async #more(): Promise<Buffer> {
+  /** Undefined: the server does not know the request. */
+  async #answerIfKnown(): Promise<string | undefined> {
     try {
-      const { value, done } = await this.#chunks.next();
-      if (done !== true) return value;
+      return await this.#input.answer();
     } catch (error) {
-      // When the signal is aborted, it destroys the socket with a ClientError.
-      throw error instanceof ClientError ? error : connectionError(this.#address, error as Error);
+      const isUnknown =
+        error instanceof ClientError && error.wire === errorTable.unrecognizedSchema.wire;
+      if (isUnknown) return undefined;
+      throw error;
     }
-    throw new ClientError('connection', `${this.#address} closed the connection`);
   }
 
-  #unexpected(): ClientError {
-    return new ClientError('protocol', `${this.#address} sent something else than a dump`);
+  #send(request: Request): void {
+    const writer = new Writer();
+    requests.write(writer, request);
+    this.#socket.write(writer.takeBytes());
   }
 }

@@ -171,6 +171,16 @@ const ownErrors = {
     message: 'the file is too large for one transaction: see --max-transaction-pages',
     doc: 'A file cannot become the content of a database, because it has more pages than --max-transaction-pages. Load it as SQL.',
   },
+  pagesDiffer: {
+    wire: 11,
+    message: 'the pages that have arrived are not those that were sent',
+    doc: 'LOAD with pages that do not have the digest of the request. The database stays as it was.',
+  },
+  databaseExists: {
+    wire: 19,
+    message: 'the database exists already',
+    doc: 'LOAD with `onlyNew` into a database that somebody has written to.',
+  },
   openTransaction: {
     wire: 1,
     message: 'a transaction is open: commit it first',
@@ -190,6 +200,11 @@ const ownErrors = {
     wire: 14,
     message: 'a database needs a name other than "" and ":memory:"',
     doc: 'OPEN with a name that SQLite uses for temporary databases. These cannot be replicated.',
+  },
+  databaseNameTooLong: {
+    wire: 14,
+    message: 'the name of a database has 504 bytes at most',
+    doc: 'OPEN with a longer name, which C servers could not hold.',
   },
   tlsNeeded: {
     wire: 23,

@@ -1,9 +1,9 @@
 import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
 import { signalOf } from '../../packages/client/src/deadline.ts';
-import { connectToLeader, REFUSED_FOR_MS, ServerList } from '../../packages/client/src/leader.ts';
-import { Databases, type ListedDatabase, listDatabases } from '../admin/databases.ts';
+import type { ListedDatabase } from '../admin/database-list.ts';
+import { type CopyProgress, Databases } from '../admin/databases.ts';
+import { LeaderAccess } from '../admin/leader-access.ts';
 import { UsageError } from '../base/errors.ts';
 import { toJson } from '../base/json.ts';
 import { ProgressBar } from './progress.ts';
@@ -13,9 +13,6 @@ import { print, say, type Terminal } from './terminal.ts';
 
 const READ_TIMEOUT_MS = 10_000;
 const CHANGE_TIMEOUT_MS = 3_600_000;
-
-const countTables =
-  "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
 
 /** Adds `dqlited database ...`: commands for whole databases. */
 export function addDatabaseCommands(program: Command, terminal: Terminal): void {
@@ -59,44 +56,17 @@ function addList(group: Command, terminal: Terminal): void {
   withJson(withServers(group.command('list'), READ_TIMEOUT_MS))
     .description('show the databases: size, tables, last write')
     .action(async (options: ServersOptions & { readonly json?: boolean }) => {
-      const signal = signalOf({ timeoutMs: options.timeout });
-      const servers = new ServerList(options.servers, options.dial);
-      const leader = await connectToLeader(servers, signal, REFUSED_FOR_MS);
-      leader.close();
-      const listed = [];
-      for (const database of await listDatabases(leader.address, signal, options.dial)) {
-        listed.push({ ...database, tables: await tablesOf(database.name, servers, signal) });
-      }
+      const listed = await databases(options).list();
       await print(terminal, options.json ? `${toJson(listed.map(asJson))}\n` : tableOf(listed));
     });
 }
 
-type Shown = ListedDatabase & { readonly tables: number };
-
-async function tablesOf(
-  name: string,
-  servers: ServerList,
-  signal: AbortSignal | undefined,
-): Promise<number> {
-  const connection = await connectToLeader(servers, signal, REFUSED_FOR_MS);
-  try {
-    const database = await DatabaseConnection.open(connection, name, signal);
-    let count = 0;
-    for await (const { rows } of database.query(countTables, [], signal)) {
-      for (const [cell] of rows) if (cell?.type === 'integer') count = Number(cell.value);
-    }
-    return count;
-  } finally {
-    connection.close();
-  }
-}
-
-function asJson({ name, sizeBytes, tables, writtenMs }: Shown) {
+function asJson({ name, sizeBytes, tables, writtenMs }: ListedDatabase) {
   const lastWrite = writtenMs === undefined ? null : new Date(writtenMs).toISOString();
   return { name, sizeBytes, tables, lastWrite };
 }
 
-function tableOf(databases: readonly Shown[]): string {
+function tableOf(databases: readonly ListedDatabase[]): string {
   const rows = databases.map(({ name, sizeBytes, tables, writtenMs }) => [
     name,
     `${(sizeBytes / 1e6).toFixed(sizeBytes < 1e7 ? 2 : 0)} MB`,
@@ -107,13 +77,13 @@ function tableOf(databases: readonly Shown[]): string {
 }
 
 function databases({ servers, dial, timeout }: ServersOptions): Databases {
-  return new Databases(servers, dial, signalOf({ timeoutMs: timeout }));
+  return new Databases(new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout })));
 }
 
 async function withBar(
   terminal: Terminal,
   title: string,
-  work: (show: (done: number, all: number) => void) => Promise<void>,
+  work: (show: CopyProgress) => Promise<void>,
 ): Promise<void> {
   const bar = new ProgressBar(terminal, title);
   try {

@@ -1,14 +1,16 @@
+import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream, rmSync } from 'node:fs';
-import { mkdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { signalOf } from '../../packages/client/src/deadline.ts';
-import type { Dial } from '../../packages/client/src/socket.ts';
-import { Cluster } from '../admin/cluster.ts';
-import { listDatabases } from '../admin/databases.ts';
-import { dumpFiles } from '../admin/dump.ts';
-import { Failure, UsageError } from '../base/errors.ts';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import { listDatabases } from '../admin/database-list.ts';
+import { DumpConnection, type DumpedImage } from '../admin/dump.ts';
+import { LeaderAccess } from '../admin/leader-access.ts';
+import { Failure, isExpected, UsageError } from '../base/errors.ts';
+import { nameOfText, textOfName } from '../protocol/kinds.ts';
 import { placeSqliteFile, targetOf } from '../server/offline/whole-file.ts';
 import { exitCode } from './failure.ts';
 import { type ServersOptions, withServers } from './shared-options.ts';
@@ -22,6 +24,8 @@ interface DumpOptions extends ServersOptions {
 const TIMEOUT_MS = 600_000;
 /** Bytes 18 and 19 of a database file tell its journal mode: 1 is a rollback journal, 2 is a write-ahead log. */
 const VERSIONS_OFFSET = 18;
+/** File systems allow 255 bytes, and SQLite needs room for `.db-journal`. */
+const MAX_FILE_NAME_BYTES = 244;
 
 /** Adds `dqlited dump DB [FILE]`: writes the committed version of a database to an SQLite file. */
 export function addDumpCommand(program: Command, terminal: Terminal): void {
@@ -35,7 +39,8 @@ export function addDumpCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Any SQLite program can open the file. When the command fails, no incomplete file is left.
+Any SQLite program can open the file. Its pages are compared with those of the server, and when the command fails,
+an older file stays as it was. With --all a database that fails does not stop the others; the exit code is 1 then.
 
 Examples:
   dqlited dump app backup.db && sqlite3 backup.db "PRAGMA integrity_check"
@@ -44,84 +49,145 @@ Examples:
     );
   withServers(command, TIMEOUT_MS).action(
     async (database: string | undefined, file: string | undefined, options: DumpOptions) => {
-      const signal = signalOf({ timeoutMs: options.timeout });
-      const address =
-        options.from ?? (await new Cluster(options.servers, options.dial).leader(signal));
-      if (options.all === true) {
-        if (file !== undefined) throw new UsageError('--all takes only the name of a directory');
-        await dumpAll(terminal, {
-          address,
-          directory: database ?? '.',
-          dial: options.dial,
-          signal,
-        });
-        return;
+      const source = new DumpSource(terminal, options);
+      try {
+        if (options.all !== true) await dumpOne(terminal, source, database, file);
+        else if (file === undefined) await dumpAll(terminal, source, database ?? '.');
+        else throw new UsageError('--all takes only the name of a directory');
+      } finally {
+        source.close();
       }
-      if (database === undefined) throw new UsageError('name a database, or use --all');
-      const target = file ?? database;
-      if (file === undefined && /[/\\\0]/.test(target)) {
-        throw new UsageError(
-          `the name of the database "${database}" cannot be used as a file name: name a file, too`,
-        );
-      }
-      const chunks = imageOf(address, database, options.dial, signal);
-      if (target === '-') {
-        for await (const chunk of chunks) await print(terminal, chunk);
-      } else say(terminal, `wrote ${await writeWhole(target, chunks)} bytes to ${target}`);
     },
   );
 }
 
-/** Writes each database to a file of its own. Writes go on meanwhile: each file shows its database at one moment. */
-async function dumpAll(
+async function dumpOne(
   terminal: Terminal,
-  from: {
-    readonly address: string;
-    readonly directory: string;
-    readonly dial: Dial;
-    readonly signal: AbortSignal | undefined;
-  },
+  source: DumpSource,
+  database: string | undefined,
+  file: string | undefined,
 ): Promise<void> {
-  const { address, dial, directory, signal } = from;
+  if (database === undefined) throw new UsageError('name a database, or use --all');
+  const name = nameOfText(database);
+  const isFileName = !/[/\\]|^\.\.?$/.test(database) && name.length <= MAX_FILE_NAME_BYTES;
+  const target = file ?? (isFileName ? database : fileNameOf(name));
+  if (target !== '-') return writeFile(terminal, source, name, target);
+  // What is printed cannot be taken back, so only the search for the leader is repeated.
+  const image = await source.read(name, async (found) => found);
+  for await (const chunk of withoutLog(image)) await print(terminal, chunk);
+}
+
+/** Writes each database to a file of its own. Writes go on meanwhile: each file shows its database at one moment. */
+async function dumpAll(terminal: Terminal, source: DumpSource, directory: string): Promise<void> {
+  const databases = await source.list();
   await mkdir(directory, { recursive: true });
-  const databases = await listDatabases(address, signal, dial);
-  if (databases.length === 0) say(terminal, `${address} has no databases`);
-  for (const { name } of databases) {
-    const target = join(directory, fileNameOf(name));
-    const chunks = imageOf(address, name, dial, signal);
-    say(terminal, `wrote ${await writeWhole(target, chunks)} bytes to ${target}`);
+  if (databases.length === 0) say(terminal, 'there are no databases');
+  const written = new Set<bigint | undefined>();
+  let failed = 0;
+  for (const { exactName, name } of databases) {
+    try {
+      let target = join(directory, fileNameOf(exactName));
+      // Where the file system ignores the case of letters, "App" would replace "app".
+      if (written.has(await inodeOf(target))) target = join(directory, fileNameOf(exactName, true));
+      await writeFile(terminal, source, exactName, target);
+      written.add((await inodeOf(target)) ?? -1n);
+    } catch (error) {
+      const endsAll = error instanceof ClientError && ['timeout', 'noLeader'].includes(error.code);
+      if (endsAll || !isExpected(error)) throw error;
+      say(terminal, `dqlited: ${name} was not dumped: ${error.message}`);
+      failed++;
+    }
+  }
+  if (failed > 0) throw new Failure(`${failed} of ${databases.length} databases were not dumped`);
+}
+
+async function inodeOf(path: string): Promise<bigint | undefined> {
+  return (await stat(path, { bigint: true }).catch(() => undefined))?.ino;
+}
+
+/**
+ * A file name for every database: what file names cannot hold is written as in URLs, and a long name is cut and gets a hash.
+ * @param name has one character for each byte
+ */
+function fileNameOf(name: string, withHash = false): string {
+  const isText = nameOfText(textOfName(name)) === name;
+  const special = isText ? /^\.|[/\\%]/g : /^\.|[/\\%\x80-\xff]/g;
+  const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
+  const escaped = name.replace(special, hex);
+  if (!withHash && escaped.length <= MAX_FILE_NAME_BYTES) return `${textOfName(escaped)}.db`;
+  const hash = createHash('sha256').update(name, 'latin1').digest('hex').slice(0, 16);
+  const start = textOfName(escaped.slice(0, MAX_FILE_NAME_BYTES - hash.length - 2));
+  // No escaped name has "%-". The cut may have split a character.
+  return `${start.replace(/\ufffd$/, '')}%-${hash}.db`;
+}
+
+/** The leader, or the server of `--from`. One connection serves all dumps while nothing fails. */
+class DumpSource {
+  readonly #terminal: Terminal;
+  readonly #leader: LeaderAccess;
+  readonly #from: string | undefined;
+  #connection: DumpConnection | undefined;
+  #hasWarned = false;
+
+  constructor(terminal: Terminal, { dial, from, servers, timeout }: DumpOptions) {
+    this.#terminal = terminal;
+    this.#leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
+    this.#from = from;
+  }
+
+  list(): ReturnType<typeof listDatabases> {
+    const { dial, signal } = this.#leader;
+    return this.#use(({ address }) => listDatabases(address, signal, dial));
+  }
+
+  /** Calls `work` with a database, and again when the leader is lost meanwhile. */
+  read<T>(name: string, work: (image: DumpedImage) => Promise<T>): Promise<T> {
+    return this.#use(async (connection) => {
+      const image = await connection.image(name);
+      if (!image.isCompared && !this.#hasWarned) {
+        this.#hasWarned = true;
+        say(this.#terminal, `${connection.address} sends no digest: only the size is compared`);
+      }
+      return work(image);
+    });
+  }
+
+  close(): void {
+    this.#connection?.close();
+    this.#connection = undefined;
+  }
+
+  #use<T>(work: (connection: DumpConnection) => Promise<T>): Promise<T> {
+    const attempt = async (): Promise<T> => {
+      try {
+        this.#connection ??= await this.#connect();
+        return await work(this.#connection);
+      } catch (error) {
+        this.close();
+        throw error;
+      }
+    };
+    return this.#from === undefined ? this.#leader.repeating(attempt) : attempt();
+  }
+
+  #connect(): Promise<DumpConnection> {
+    const { dial, signal } = this.#leader;
+    if (this.#from === undefined) return this.#leader.openDumps();
+    return DumpConnection.open(this.#from, signal, dial);
   }
 }
 
-/** Names may hold characters that file names cannot have. */
-function fileNameOf(database: string): string {
-  const name = database.replace(/[/\\\0%]/g, (character) => encodeURIComponent(character));
-  return `${name.replace(/^\./, '%2E')}.db`;
-}
-
 /** The bytes of the database file. Changes the journal mode to a rollback journal, so that no `-wal` file is needed. */
-async function* imageOf(
-  address: string,
-  database: string,
-  dial: Dial,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<Buffer> {
-  for await (const { name, sizeBytes, chunks } of dumpFiles(address, database, signal, dial)) {
-    if (name.endsWith('-wal') && sizeBytes > 0) {
-      throw new Failure(
-        `${address} sends a write-ahead log, which this command cannot add to the file: use the dqlite shell`,
-      );
-    }
-    let offset = 0;
-    for await (const chunk of chunks) {
-      yield offset <= VERSIONS_OFFSET + 1 ? withoutLog(chunk, offset) : chunk;
-      offset += chunk.length;
-    }
+async function* withoutLog({ chunks }: DumpedImage): AsyncGenerator<Buffer> {
+  let offset = 0;
+  for await (const chunk of chunks) {
+    yield offset <= VERSIONS_OFFSET + 1 ? withRollbackJournal(chunk, offset) : chunk;
+    offset += chunk.length;
   }
 }
 
 /** Changes the bytes that tell the journal mode, if they are in this chunk. */
-function withoutLog(chunk: Buffer, offset: number): Buffer {
+function withRollbackJournal(chunk: Buffer, offset: number): Buffer {
   const copy = Buffer.from(chunk);
   for (const at of [VERSIONS_OFFSET - offset, VERSIONS_OFFSET + 1 - offset]) {
     if (at >= 0 && at < copy.length) copy[at] = 1;
@@ -129,26 +195,40 @@ function withoutLog(chunk: Buffer, offset: number): Buffer {
   return copy;
 }
 
-/** Writes to a temporary file and renames it at the end. Removes it after a failure or Ctrl-C. Returns the file's size. */
-async function writeWhole(target: string, chunks: AsyncIterable<Buffer>): Promise<number> {
+async function writeFile(
+  terminal: Terminal,
+  source: DumpSource,
+  name: string,
+  target: string,
+): Promise<void> {
+  const sizeBytes = await source.read(name, (image) => writeWhole(target, image));
+  say(terminal, `wrote ${sizeBytes} bytes to ${target}`);
+}
+
+/** Writes to a temporary file, which gets its name at the end. Removes it after a failure or a signal. Returns the file's size. */
+async function writeWhole(target: string, image: DumpedImage): Promise<number> {
   const path = await targetOf(target);
-  const temporary = `${path}.${process.pid}.tmp`;
+  const temporary = join(dirname(path), `.dqlited-${randomUUID()}.tmp`);
   const interrupt = (): void => {
     rmSync(temporary, { force: true });
     process.exit(exitCode.failed);
   };
-  process.once('SIGINT', interrupt);
+  process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
     const stream = createWriteStream(temporary, { flags: 'wx', mode: 0o600, flush: true });
-    await pipeline(chunks, stream);
+    await pipeline(withoutLog(image), stream);
+    const { size } = await stat(temporary);
+    if (size !== image.sizeBytes) {
+      throw new Failure(`${target} cannot be written: ${size} of ${image.sizeBytes} bytes arrived`);
+    }
     placeSqliteFile(temporary, path);
-    return stream.bytesWritten;
+    return size;
   } catch (error) {
     await rm(temporary, { force: true });
     if (!(error instanceof Error && 'syscall' in error)) throw error;
     // The part before the comma does not have the name of the temporary file, which the user does not know.
     throw new Failure(`${target} cannot be written: ${error.message.split(',')[0]}`);
   } finally {
-    process.off('SIGINT', interrupt);
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
   }
 }

@@ -4,7 +4,9 @@ import { escaped } from '../base/terminal-text.ts';
 /** A table with aligned columns. Escapes control characters in the cells. The last line ends with a line feed. */
 export function textTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const all = [header, ...rows.map((row) => row.map(escaped))];
-  const widths = header.map((_, i) => Math.max(...all.map((row) => stringWidth(row[i] ?? ''))));
+  const widths = header.map((_, i) =>
+    all.reduce((most, row) => Math.max(most, stringWidth(row[i] ?? '')), 0),
+  );
   const lines = all.map((row) =>
     row
       .map((cell, i) => cell + ' '.repeat((widths[i] ?? 0) - stringWidth(cell)))

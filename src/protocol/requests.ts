@@ -1,4 +1,4 @@
-import { type ErrorName, WireError } from '../base/errors.ts';
+import { DqliteError, type ErrorName } from '../base/errors.ts';
 import type { Frame } from './framer.ts';
 import {
   blob,
@@ -7,6 +7,7 @@ import {
   type Kind,
   nameText,
   optional,
+  structOf,
   takeLastText,
   takeWholeText,
   text,
@@ -17,16 +18,16 @@ import {
 import { parameters } from './parameters.ts';
 import { type AnyMessageOf, codecOf, extensionSchema, type MessageOf } from './table.ts';
 
-/** The longest name that a database can have. */
+/** The longest name of a database. C servers allow a path of 512 bytes with directory and suffix. */
 const maxNameBytes = 504;
 
 const openedName: Kind<string> = {
   ...nameText,
   name: `text (${maxNameBytes} bytes at most)`,
   read(from) {
-    const name = takeWholeText(from).toString('latin1');
-    if (name.length > maxNameBytes) throw new WireError(`a name of ${name.length} bytes`);
-    return name;
+    const name = takeWholeText(from);
+    if (name.length > maxNameBytes) throw DqliteError.of('databaseNameTooLong');
+    return name.toString('latin1');
   },
 };
 
@@ -43,6 +44,7 @@ const loginSchema = extensionSchema + 1;
 const scriptSchema = extensionSchema + 1;
 /** The same for DUMP. */
 const listSchema = extensionSchema + 1;
+const checkedDumpSchema = extensionSchema + 2;
 /** The same for DESCRIBE. */
 const pageSchema = extensionSchema + 1;
 
@@ -241,13 +243,25 @@ export const requestTable = {
   load: {
     type: 15,
     schemas: [extensionSchema],
-    doc: 'Sends pages of an SQLite file, from page `first` on. With the last of its `pageCount` pages, the file replaces the content of the database, in one transaction. Only dqlited has this request.',
-    fields: { database: uint64, first: count64, pageCount: count64, pages: blob },
+    doc: 'Sends pages of an SQLite file, from page `first` on. With the last of its `pageCount` pages, the file replaces the content of the database, in one transaction. `digest` is that of all pages so far (`src/protocol/pages-digest.ts`): the server refuses pages with another one. With `onlyNew` 1 it refuses a database that exists. Only dqlited has this request.',
+    fields: {
+      database: uint64,
+      first: count64,
+      pageCount: count64,
+      pages: blob,
+      check: optional(structOf({ digest: uint64, onlyNew: count64 })),
+    },
+  },
+  checkedDump: {
+    type: 15,
+    schemas: [checkedDumpSchema],
+    doc: 'Like DUMP, with a digest of the pages. Only dqlited has this request.',
+    fields: { filename: dumpedName },
   },
   list: {
     type: 15,
     schemas: [listSchema],
-    doc: 'Lists the databases that this server has and the client may read. The format is 1. Only dqlited has this request.',
+    doc: 'Lists the databases that this server has and the client may read: with the number of their tables for format 2, without it for format 1. Only dqlited has this request.',
     fields: { format: uint64 },
   },
   cluster: {
@@ -342,7 +356,7 @@ const typesWithSchemas: ReadonlySet<number> = new Set(
 /**
  * Decodes a request. Fields with bytes are not copied: they are views of the message.
  * @throws WireError when the body does not fit the type; the connection has to be closed
- * @throws DqliteError `textWithNul`; the client gets this error and can go on to use the connection
+ * @throws DqliteError `textWithNul`, `databaseNameTooLong`; the client gets this error and can go on to use the connection
  */
 export function decodeRequest(frame: Frame): Request | UnrecognizedRequest {
   const request = requests.decode(frame.type, frame.schema, frame.body);

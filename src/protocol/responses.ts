@@ -160,6 +160,12 @@ export const responseTable = {
     doc: 'The request was carried out, and there is no result.',
     fields: { unused: uint64 },
   },
+  loaded: {
+    type: 8,
+    schemas: [extensionSchema],
+    doc: 'Answers LOAD with a digest: the server has this many pages, with this digest.',
+    fields: { pageCount: count64, digest: uint64 },
+  },
   files: {
     type: 9,
     schemas: [0],
@@ -173,6 +179,22 @@ export const responseTable = {
     fields: {
       databases: listOf(structOf({ name: nameText, sizeBytes: count64, writtenMs: count64 })),
     },
+  },
+  databasesWithTables: {
+    type: 9,
+    schemas: [extensionSchema + 1],
+    doc: 'Answers LIST with format 2.',
+    fields: {
+      databases: listOf(
+        structOf({ name: nameText, sizeBytes: count64, writtenMs: count64, tables: count64 }),
+      ),
+    },
+  },
+  checkedFiles: {
+    type: 9,
+    schemas: [extensionSchema + 2],
+    doc: 'Answers CHECKED_DUMP.',
+    fields: { files: listOf(structOf({ name: nameText, content: blob })), digest: uint64 },
   },
   metadata: {
     type: 10,

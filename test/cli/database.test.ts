@@ -1,12 +1,15 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { listDatabases } from '../../src/admin/databases.ts';
+import { listDatabases } from '../../src/admin/database-list.ts';
 import { connectTo } from '../../src/native/endpoints.ts';
-import { dqlited } from '../support/command-line.ts';
+import { TestCluster } from '../cluster/test-cluster.ts';
+import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -71,6 +74,90 @@ t.test('a database gets another name, and loses no write', async (t) => {
   t.match((await writing) ?? 'no such table', /no such table/);
   t.equal((await content('renamed')).split('\n').length, written + 3);
   t.notOk((await names()).includes('other'));
+});
+
+t.test('a copy does not replace a database that somebody makes meanwhile', async (t) => {
+  const proxy = await FaultyProxy.before(t, [daemon.address]);
+  proxy.arm({
+    atText: 'SQLite format',
+    action: () => run('sql', 'raced', 'CREATE TABLE t AS SELECT 42 AS x'),
+  });
+  const copy = await dqlited(['database', 'copy', 'app', 'raced', '-s', proxy.addresses.join()]);
+  t.match(copy, { code: 2, err: /"raced" already/ });
+  t.match(await content('raced'), /42/);
+  await run('database', 'drop', 'raced', '--yes');
+});
+
+t.test('a rename may take longer than a transaction may be idle', async (t) => {
+  const { address } = await daemonFor(t, ['--idle-transaction-timeout', '3000']);
+  await dqlited(['sql', 'slow', 'CREATE TABLE t(x)', '-s', address]);
+  const proxy = await FaultyProxy.before(t, [address]);
+  proxy.arm({ atText: 'SQLite format', action: () => setTimeout(4000) });
+  t.match(await dqlited(['database', 'rename', 'slow', 'new', '-s', proxy.addresses.join()]), {
+    code: 0,
+  });
+});
+
+t.test('when the leader changes or followers are slow', async (t) => {
+  const cluster = await TestCluster.of(t, 3, ['--network-latency', '1000']);
+  const proxy = await FaultyProxy.before(t, cluster.addresses);
+  const direct = (...args: string[]) => dqlited([...args, '-s', cluster.addresses.join()]);
+  const proxied = (...args: string[]) => dqlited([...args, '-s', proxy.addresses.join()]);
+  const values = async (name: string) =>
+    (await direct('sql', name, 'SELECT group_concat(x) FROM t', '--format', 'csv')).out;
+  await direct('sql', 'a', "CREATE TABLE t(x); INSERT INTO t VALUES ('first')");
+
+  proxy.arm({ atText: 'SQLite format', action: () => direct('cluster', 'transfer') });
+  t.match(await proxied('database', 'copy', 'a', 'saved'), { code: 0 });
+  t.match(await values('saved'), /first/, 'a copy has the rows');
+
+  const leader = await cluster.leader();
+  const followers = cluster.nodes.filter((node) => node !== leader);
+  const signal = (name: string) => {
+    for (const node of followers) process.kill(node.process.processId, name);
+  };
+  const writer = await connect({ servers: [leader.address], database: 'a' });
+  t.teardown(() => writer.close());
+  let write: Promise<unknown> | undefined;
+  proxy.arm({
+    atText: 'BEGIN IMMEDIATE',
+    action: async () => {
+      const { lastIndex } = await cluster.status(leader);
+      signal('SIGSTOP');
+      write = writer.exec("INSERT INTO t VALUES ('second')");
+      await until(
+        async () => (await cluster.status(leader)).lastIndex > lastIndex,
+        () => 'the write in the log of the leader',
+      );
+      // The rename has this time to copy too early.
+      void setTimeout(1500).then(() => signal('SIGCONT'));
+    },
+  });
+  t.match(await proxied('database', 'rename', 'a', 'b'), { code: 0 });
+  await write;
+  t.match(await values('b'), /first,second/, 'a rename waits for the commit of an earlier write');
+
+  proxy.arm({
+    atText: 'delete_database',
+    action: async () => {
+      await direct('cluster', 'transfer');
+      await direct('sql', 'b', "INSERT INTO t VALUES ('third')");
+    },
+  });
+  t.match(await proxied('database', 'rename', 'b', 'c'), { code: 0 });
+  t.match(await values('c'), /first,second,third/, 'a rename that has lost its lock begins again');
+
+  proxy.arm({
+    atText: 'COMMIT',
+    losesAnswer: true,
+    action: () => direct('sql', 'c', "CREATE TABLE t(x); INSERT INTO t VALUES ('other')"),
+  });
+  t.match(await proxied('database', 'rename', 'c', 'd'), { code: 1, err: /no write is lost/ });
+  t.match(
+    [await values('c'), await values('d')],
+    [/other/, /first,second,third/],
+    'both stay when the old name is in use again',
+  );
 });
 
 t.test('dropping asks', async (t) => {

@@ -1,23 +1,22 @@
-import { execFileSync, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
+import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { loadFile } from '../../src/admin/load.ts';
 import { connectTo } from '../../src/native/endpoints.ts';
-import { dqlited } from '../support/command-line.ts';
+import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
 
 const folder = await temporaryDirectory(t);
 const file = (name: string): string => join(folder, name);
-
-/** Runs native SQLite. */
-const sqlite = (path: string, ...statements: string[]): string =>
-  execFileSync('sqlite3', [path, ...statements], { encoding: 'utf8' });
 
 const rows = (count: number, bytes: number): string =>
   `INSERT INTO t(v) WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${count}) SELECT hex(randomblob(${bytes})) FROM n`;
@@ -31,6 +30,8 @@ function make(name: string, ...first: string[]): string {
     'CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, v TEXT)',
     rows(5000, 20),
     'CREATE INDEX by_v ON t(v)',
+    // Rowids with gaps, in a table without a primary key.
+    'CREATE TABLE gaps AS SELECT v FROM t LIMIT 9; DELETE FROM gaps WHERE rowid % 2 = 1',
     'CREATE VIRTUAL TABLE words USING fts5(word)',
     "INSERT INTO words VALUES ('hello world')",
     'CREATE TRIGGER copies AFTER INSERT ON t BEGIN INSERT INTO words VALUES (new.v); END',
@@ -39,8 +40,15 @@ function make(name: string, ...first: string[]): string {
 }
 
 const daemon = await daemonFor(t);
-const load = (database: string, path: string) =>
-  dqlited(['import', '-s', daemon.address, database, path]);
+const load = (database: string, path: string, ...flags: string[]) =>
+  dqlited(['import', '-s', daemon.address, database, path, ...flags]);
+const sql = (database: string, text: string) =>
+  dqlited(['sql', '-s', daemon.address, database, text, '--format', 'csv']);
+const targetOf = (database: string, signal?: AbortSignal) => ({
+  leader: new LeaderAccess([daemon.address], connectTo, signal),
+  database,
+  onProgress: () => {},
+});
 
 /** The whole content as SQL, by native SQLite. */
 async function contentOf(database: string, address = daemon.address): Promise<string> {
@@ -48,12 +56,7 @@ async function contentOf(database: string, address = daemon.address): Promise<st
   const { code, err } = await dqlited(['dump', '--from', address, database, copy]);
   if (code !== 0) throw new Error(err);
   t.equal(sqlite(copy, 'PRAGMA integrity_check'), 'ok\n');
-  return dumpOf(copy);
-}
-
-/** VACUUM changes the order of the schema. */
-function dumpOf(path: string): string {
-  return sqlite(path, '.dump').split('\n').sort().join('\n');
+  return contentOfFile(copy);
 }
 
 t.test('a file becomes a database, whatever its form', async (t) => {
@@ -62,13 +65,15 @@ t.test('a file becomes a database, whatever its form', async (t) => {
     small: ['PRAGMA page_size=512'],
     large: ['PRAGMA page_size=65536'],
     log: ['PRAGMA journal_mode=WAL'],
+    smallWithLog: ['PRAGMA page_size=1024', 'PRAGMA journal_mode=WAL'],
+    keptJournal: ['PRAGMA journal_mode=PERSIST'],
     vacuumed: ['PRAGMA auto_vacuum=INCREMENTAL'],
   };
   for (const [name, first] of Object.entries(forms)) {
     const path = make(name, ...first);
     const { code, err } = await load(name, path);
     t.equal(code, 0, err);
-    t.equal(await contentOf(name), dumpOf(path), name);
+    t.equal(await contentOf(name), contentOfFile(path), name);
   }
 });
 
@@ -91,6 +96,113 @@ t.test('what is still in the write-ahead log of a file comes along', async (t) =
   t.match(await contentOf('begun'), /'newest'/);
   t.equal(await contentOf('begun'), await contentOf('open'));
 });
+
+t.test(
+  'a file whose program has died is loaded as SQLite would open it, and stays as it is',
+  async (t) => {
+    mkdirSync(file('volume'));
+    const endings = {
+      wal: "PRAGMA journal_mode=WAL; DELETE FROM t WHERE id % 3 = 0; BEGIN; UPDATE t SET v = 'lost'",
+      journal: "BEGIN; UPDATE t SET v = 'lost' || v; DELETE FROM gaps",
+    };
+    for (const [ending, statements] of Object.entries(endings)) {
+      for (const pageSize of [1024, 4096]) {
+        const name = `died-${ending}-${pageSize}`;
+        const path = make(`volume/${name}`, `PRAGMA page_size=${pageSize}`);
+        crashAfter(path, statements);
+        const bytes = () => [readFileSync(path), readFileSync(`${path}-${ending}`)];
+        const before = bytes();
+        symlinkSync(`volume/${name}`, file(name));
+        t.match(await load(name, file(name)), { code: 0 });
+        t.ok(bytes().every((now, i) => now.equals(before[i] as Buffer)));
+        t.equal(await contentOf(name), contentOfFile(path), name);
+      }
+    }
+  },
+);
+
+t.test('a file that is cut off or damaged replaces nothing', async (t) => {
+  const path = make('good');
+  sqlite(path, 'CREATE TABLE last AS SELECT randomblob(9000)');
+  t.match(await load('good', path), { code: 0 });
+  const good = readFileSync(path);
+  const value = sqlite(path, 'SELECT v FROM t WHERE id = 2500').trim();
+  const changed = Buffer.from(good);
+  changed.write('x', good.indexOf(value));
+  const damaged = {
+    'half of it': [good.subarray(0, 65_536), /cut off/],
+    'without the end of a blob': [good.subarray(0, -100), /cut off/],
+    'with a hole': [Buffer.from(good).fill(0, 20 * 4096, 23 * 4096), /is damaged/],
+    'with a row that its index lacks': [changed, /missing from index by_v/],
+    'with a wrong schema': [
+      Buffer.from(good.toString('latin1').replace('CREATE INDEX', 'CREATE INDEY'), 'latin1'),
+      /malformed database schema/,
+    ],
+    empty: [Buffer.alloc(0), /it is empty/],
+  } as const;
+  for (const [name, [bytes, cause]] of Object.entries(damaged)) {
+    writeFileSync(file('bad'), bytes);
+    const { code, err } = await load('good', file('bad'), '--force');
+    t.not(code, 0, name);
+    t.match(err, cause);
+  }
+  t.equal(await contentOf('good'), contentOfFile(path));
+  writeFileSync(file('bad'), changed);
+  t.match(await load('quick', file('bad'), '--quick-check'), { code: 0 });
+});
+
+t.test('pages that change on their way replace nothing', async (t) => {
+  const proxy = await FaultyProxy.before(t, [daemon.address]);
+  proxy.arm({ afterBytes: 100_000, flips: true });
+  const answer = await dqlited(['import', '-s', proxy.addresses.join(), 'good', make('sent')]);
+  t.match(answer, { code: 1, err: /not those that were sent/ });
+  t.equal(await contentOf('good'), contentOfFile(file('good')));
+});
+
+t.test(
+  'what a schema needs and dqlited lacks is named; with --force its table can be dropped',
+  async (t) => {
+    // The shell of SQLite has all these.
+    const schemas = {
+      'module fts4': "CREATE VIRTUAL TABLE f USING fts4(body); INSERT INTO f VALUES ('word')",
+      'function sha3':
+        "CREATE TABLE f(x); CREATE INDEX i ON f(sha3(x)); INSERT INTO f VALUES ('a')",
+      'function REGEXP': "CREATE TABLE f(x CHECK (x REGEXP 'a')); INSERT INTO f VALUES ('a')",
+      'function decimal_add':
+        'CREATE TABLE f(x); CREATE TRIGGER d AFTER DELETE ON f BEGIN SELECT decimal_add(1, 2); END',
+      'collation uint':
+        "CREATE TABLE f(x COLLATE uint UNIQUE); INSERT INTO f VALUES ('a10'), ('a9')",
+    };
+    for (const [needed, schema] of Object.entries(schemas)) {
+      const path = file(needed);
+      sqlite(path, 'CREATE TABLE kept AS SELECT 7 AS x', schema);
+      const named = new RegExp(`needs the ${needed} \\(for f\\)`);
+      t.match(await load(needed, path), { code: 1, err: named });
+      t.match(await load(needed, path, '--force'), { code: 0, err: named });
+      t.match(await sql(needed, 'DROP TABLE f; SELECT x FROM kept'), { code: 0, out: /7/ });
+      t.notMatch(await contentOf(needed), /TABLE f\b/);
+    }
+    t.match(await sql('module fts4', 'CREATE VIRTUAL TABLE g USING fts4(x)'), {
+      err: /no such module: fts4/,
+    });
+    sqlite(
+      file('series'),
+      'PRAGMA page_size=1024',
+      'CREATE VIEW v AS SELECT * FROM generate_series(1, 3)',
+      schemas['module fts4'],
+      'CREATE TABLE c(x CHECK (sha3(x) > 0))',
+    );
+    t.match(await load('series', file('series'), '--force'), {
+      code: 0,
+      err: /module generate_series .* module fts4 .* function sha3/,
+    });
+    sqlite(file('ordered'), 'PRAGMA page_size=1024', schemas['collation uint']);
+    t.match(await load('ordered', file('ordered'), '--force'), {
+      code: 1,
+      err: /without their collation/,
+    });
+  },
+);
 
 t.test('clients see the old content, then the new one, and can go on', async (t) => {
   const database = await connect({ servers: [daemon.address], database: 'living' });
@@ -122,7 +234,7 @@ t.test('clients see the old content, then the new one, and can go on', async (t)
   sqlite(file('tiny'), 'CREATE TABLE t(x)');
   t.equal((await load('living', file('tiny'))).code, 0);
   t.strictSame(await database.query('SELECT * FROM t').all(), []);
-  t.equal(await contentOf('living'), dumpOf(file('tiny')));
+  t.equal(await contentOf('living'), contentOfFile(file('tiny')));
 });
 
 t.test('an interrupted import leaves nothing behind', async (t) => {
@@ -135,8 +247,7 @@ t.test('an interrupted import leaves nothing behind', async (t) => {
   const loading = loadFile(
     { pageCount, pages: () => pages },
     {
-      ...{ servers: [daemon.address], database: 'interrupted', dial: connectTo },
-      signal: interrupt.signal,
+      ...targetOf('interrupted', interrupt.signal),
       // The server has the first page.
       onProgress: () => interrupt.abort(),
     },
@@ -165,7 +276,7 @@ t.test('followers and restarted servers have the same content', async (t) => {
   t.teardown(() => Promise.all([leader.kill(), next.kill()]));
   const path = make('replicated');
   t.equal((await dqlited(['import', '-s', next.address, 'app', path])).code, 0);
-  const expected = dumpOf(path);
+  const expected = contentOfFile(path);
   t.equal(await contentOf('app', leader.address), expected);
   await until(
     async () => (await contentOf('app', next.address).catch(() => '')) === expected,
@@ -180,9 +291,7 @@ t.test('mistakes get a sentence', async (t) => {
   sqlite(file('wide'), "PRAGMA encoding='UTF-16'", 'CREATE TABLE t(x)');
   t.match(await load('wrong', file('wide')), { code: 2, err: /UTF-16: load it as SQL/ });
   const wide = { pageCount: 2, pages: () => [readFileSync(file('wide'))] };
-  const servers = [daemon.address];
-  const target = { servers, database: 'wrong', dial: connectTo, signal: undefined };
-  await t.rejects(loadFile(wide, { ...target, onProgress: () => {} }), { message: /in UTF-8/ });
+  await t.rejects(loadFile(wide, targetOf('wrong')), { message: /in UTF-8/ });
   const damaged = readFileSync(make('damaged', 'PRAGMA page_size=1024')).subarray(0, 3000);
   writeFileSync(file('damaged'), damaged);
   t.match(await load('wrong', file('damaged')), { code: 1, err: /SQLite cannot read/ });

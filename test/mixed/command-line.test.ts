@@ -1,16 +1,27 @@
+import { join } from 'node:path';
 import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { dqlited } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { sqlite } from '../support/native-sqlite.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 
 t.test(
-  'the commands `cluster list` and `cluster remove --force` work with C servers',
+  'the commands `dump`, `cluster list` and `cluster remove --force` work with C servers',
   { skip: cNodeMissing() ?? false, timeout: 60_000 },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22700 });
     const first = await cluster.add('C');
     const second = await cluster.add('C');
     const servers = ['--servers', first.address];
+
+    const database = await connect({ servers: [first.address], database: 'dumped' });
+    await database.exec('CREATE TABLE t AS SELECT 7 AS x');
+    database.close();
+    const file = join(await temporaryDirectory(t), 'dumped.db');
+    t.match(await dqlited(['dump', 'dumped', file, ...servers]), { code: 0, err: /no digest/ });
+    t.equal(sqlite(file, 'SELECT x FROM t'), '7\n');
 
     const list = await dqlited(['cluster', 'list', ...servers]);
     t.match(list, { code: 0, out: /ROLE +REACHABLE +DOMAIN +WEIGHT\n/ });

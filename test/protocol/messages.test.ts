@@ -218,7 +218,7 @@ t.test('a database name has 504 bytes at most', (t) => {
     return requests.decode(3, 0, to.takeBytes().subarray(8));
   };
   t.match(decode(504), { filename: 'x'.repeat(504) });
-  t.throws(() => decode(505), WireError);
+  t.throws(() => decode(505), { code: 'databaseNameTooLong' });
   t.end();
 });
 

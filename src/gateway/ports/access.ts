@@ -88,6 +88,7 @@ const needs: {
   finalize: 'entry',
   open: 'database',
   dump: 'database',
+  checkedDump: 'database',
   prepare: 'sql',
   exec: 'sql',
   query: 'sql',

@@ -1,4 +1,3 @@
-import { WireError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import { heededFlag, openFlag } from '../../protocol/open-flags.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -9,9 +8,6 @@ import type { Steps } from '../waiting/task.ts';
 
 /** WELCOME tells clients this time. Like C servers, this server does not enforce it. */
 const heartbeatTimeoutMs = 15_000;
-
-/** Longest name of a database, in bytes. C servers allow a path of 512 bytes with directory and suffix. */
-const maxNameBytes = 504;
 
 export function client(session: Session, _request: RequestOf<'client'>): undefined {
   session.reply({ kind: 'welcome', heartbeatTimeoutMs });
@@ -38,7 +34,6 @@ export function connect(session: Session, request: RequestOf<'connect'>): undefi
 }
 
 export function* open(session: Session, { filename, flags }: RequestOf<'open'>): Steps {
-  if (filename.length > maxNameBytes) throw new WireError('a database name of more than 504 bytes');
   const { machine } = session.shared;
   // Only the leader knows whether a database exists that this server does not have.
   const mayFollow = machine.follows && machine.replicas.has(filename);

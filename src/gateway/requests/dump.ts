@@ -1,6 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { count64, nameText } from '../../protocol/kinds.ts';
+import { count64, nameText, uint64 } from '../../protocol/kinds.ts';
+import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { responseTable } from '../../protocol/responses.ts';
 import { padded, wordBytes } from '../../protocol/words.ts';
@@ -9,6 +10,7 @@ import type { Image } from '../../vfs/image.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitFor } from '../waiting/waits.ts';
+import { newDigest } from './new-digest.ts';
 
 /** Longest body that fits into the header of a message. */
 const maxBodyBytes = 0xffff_ffff * wordBytes;
@@ -29,16 +31,29 @@ const restFactor = { busy: 4, idle: 1 } as const;
  * Sends the committed version of a database, as this server has it, as an SQLite file and an empty write-ahead log. The
  * version is pinned and sent as fast as the client reads it, without a copy in memory.
  */
-export function* dump(session: Session, { filename }: RequestOf<'dump'>): Steps {
+export function dump(session: Session, { filename }: RequestOf<'dump'>): Steps {
+  return sendFiles(session, filename, undefined);
+}
+
+/** Like `dump`, with the digest of the pages behind the files. */
+export function* checkedDump(session: Session, { filename }: RequestOf<'checkedDump'>): Steps {
+  const digest = yield* newDigest(session);
+  yield* sendFiles(session, filename, digest);
+  if (!session.ended) uint64.write(session.writer, digest.value, 0);
+}
+
+function* sendFiles(session: Session, filename: string, digest: PagesDigest | undefined): Steps {
   const { longWork, machine } = session.shared;
   if (machine.restoring) throw DqliteError.of('busy');
   const replica = machine.replicas.get(filename);
-  if (replica === undefined) throw DqliteError.of('databaseNotFound');
+  // A client has only opened such a database. DUMP sends an empty one then, as C servers do.
+  const isMissing = replica?.replicated === false && digest !== undefined;
+  if (replica === undefined || isMissing) throw DqliteError.of('databaseNotFound');
   const image = replica.database.pinCommitted();
   longWork?.begin(image);
   try {
-    writeHead(session, filename, image);
-    yield* sendPages(session, image);
+    writeHead(session, filename, image, digest !== undefined);
+    yield* sendPages(session, image, digest);
   } catch (error) {
     // A failure cannot be sent in the middle of a message: the connection closes.
     if (error instanceof DqliteError) session.end();
@@ -50,7 +65,7 @@ export function* dump(session: Session, { filename }: RequestOf<'dump'>): Steps 
   writeTail(session, filename);
 }
 
-function* sendPages(session: Session, image: Image): Steps {
+function* sendPages(session: Session, image: Image, digest: PagesDigest | undefined): Steps {
   const { clock, times } = session.shared;
   let usedMs = 0;
   let servedMs = times.phases.running;
@@ -60,6 +75,7 @@ function* sendPages(session: Session, image: Image): Steps {
   for (let first = 1; first <= image.pageCount; ) {
     const beganAt = clock.now();
     const slice = sliceOf(image, first, sent);
+    digest?.add(slice);
     sent = session.answers.send(slice) ? slice : undefined;
     first += slice.length / pageBytes;
     usedMs += clock.now() - beganAt;
@@ -73,26 +89,16 @@ function* sendPages(session: Session, image: Image): Steps {
   }
 }
 
-/** Lists the databases with committed content. */
-export function list(session: Session, _request: RequestOf<'list'>): undefined {
-  const { rights } = session.identity;
-  const databases = [];
-  for (const [name, { database, lastWriteMs, replicated }] of session.shared.machine.replicas) {
-    if (!replicated || (rights !== undefined && rights.rightTo(name) === undefined)) continue;
-    const sizeBytes = database.committedPageCount * pageBytes;
-    databases.push({ name, sizeBytes, writtenMs: lastWriteMs });
-  }
-  session.reply({ kind: 'databases', databases });
-}
-
-function writeHead(session: Session, name: string, image: Image): void {
+function writeHead(session: Session, name: string, image: Image, isChecked: boolean): void {
+  const { schemas, type } = isChecked ? responseTable.checkedFiles : responseTable.files;
   const imageBytes = image.pageCount * pageBytes;
-  const bodyBytes = wordBytes + sizeOfEntry(name) + imageBytes + sizeOfEntry(walName(name));
+  const filesBytes = wordBytes + sizeOfEntry(name) + imageBytes + sizeOfEntry(walName(name));
+  const bodyBytes = filesBytes + (isChecked ? wordBytes : 0);
   if (bodyBytes > maxBodyBytes) throw DqliteError.of('executeFailed');
   const { writer } = session;
   const at = writer.take(wordBytes);
   writer.bytes.writeUInt32LE(bodyBytes / wordBytes, at);
-  writer.bytes.writeUInt32LE(responseTable.files.type, at + 4);
+  writer.bytes.writeUInt32LE(type | (schemas[0] << 8), at + 4);
   count64.write(writer, 2, 0);
   nameText.write(writer, name, 0);
   count64.write(writer, imageBytes, 0);

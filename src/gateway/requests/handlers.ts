@@ -18,9 +18,10 @@ import {
   weight,
 } from './cluster.ts';
 import { accept, actFor, client, connect, interrupt, logIn, open } from './connection.ts';
-import { dump, list } from './dump.ts';
+import { checkedDump, dump } from './dump.ts';
 import { exec, execSql } from './execute.ts';
 import { join } from './join.ts';
+import { list } from './list.ts';
 import { load } from './load.ts';
 import { query, querySql } from './query.ts';
 import { inspect, run, setCounts } from './run.ts';
@@ -61,6 +62,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   remove,
   forceRemove,
   dump,
+  checkedDump,
   load,
   list,
   cluster,

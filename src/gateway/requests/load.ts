@@ -1,7 +1,9 @@
 import { assert } from '../../base/assert.ts';
 import { DqliteError, WireError } from '../../base/errors.ts';
+import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
-import type { Database } from '../../vfs/database.ts';
+import type { Response } from '../../protocol/responses.ts';
+import type { Replica } from '../../sql/replica.ts';
 import { refusalOfChange, refusalOfGrowth } from '../../vfs/page-store.ts';
 import { publishContent } from '../../vfs/publish-steps.ts';
 import { NewContent } from '../sessions/new-content.ts';
@@ -9,41 +11,54 @@ import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
+import { newDigest } from './new-digest.ts';
 
 /** Takes pages of an SQLite file. With the last one, the file replaces the content of the open database. */
 export function* load(session: Session, request: RequestOf<'load'>): Steps {
-  const { database, first, pageCount, pages } = request;
+  const { check, database, first, pageCount, pages } = request;
+  const digest = first === 1 && check !== undefined ? yield* newDigest(session) : undefined;
   if (!session.ready) yield* session.untilReady();
   const open = session.databaseForSql(database);
   if (first === 1) {
     session.arriving?.release();
-    session.arriving = begin(session, open, pageCount);
+    session.arriving = begin(session, open, pageCount, digest);
   }
   const { arriving } = session;
   if (arriving === undefined || first !== arriving.arrivedPages + 1) {
     throw new WireError(`page ${first} is not the next one`);
   }
   let goesOn = false;
+  let answer: Response = { kind: 'empty', unused: 0n };
   try {
     arriving.add(pages);
+    if (check !== undefined) {
+      const arrived = arriving.digest?.value;
+      if (arrived !== check.digest) throw DqliteError.of('pagesDiffer');
+      answer = { kind: 'loaded', pageCount: arriving.arrivedPages, digest: arrived };
+    }
     const written = arriving.untilRoom();
     if (written !== undefined) {
       yield* session.task.pause((task) => waitForPromise(written, task, 'the disk'), 'notLeader');
     }
     goesOn = !arriving.isComplete;
-    if (arriving.isComplete) yield* replace(databaseOf(session, open), open, arriving);
+    if (arriving.isComplete) yield* replace(session, open, arriving, check?.onlyNew === 1);
   } finally {
     if (!goesOn) arriving.release();
     if (!goesOn) session.arriving = undefined;
   }
   if (!open.mayAnswer) yield* open.conditions.untilMet();
-  session.reply({ kind: 'empty', unused: 0n });
+  session.reply(answer);
 }
 
-function begin(session: Session, open: OpenDatabase, pageCount: number): NewContent {
+function begin(
+  session: Session,
+  open: OpenDatabase,
+  pageCount: number,
+  digest: PagesDigest | undefined,
+): NewContent {
   open.connection.checkWrites();
   if (open.inTransaction) throw DqliteError.of('openTransaction');
-  const database = databaseOf(session, open);
+  const { database } = replicaOf(session, open);
   const { head, store } = database;
   const { limits, roomOnDisk: room } = store;
   const refusal =
@@ -52,21 +67,28 @@ function begin(session: Session, open: OpenDatabase, pageCount: number): NewCont
   if (refusal !== undefined) {
     throw DqliteError.of(refusal === 'transactionTooLarge' ? 'contentTooLarge' : refusal);
   }
-  return new NewContent(database, pageCount);
+  return new NewContent(database, pageCount, digest);
 }
 
-function* replace(database: Database, open: OpenDatabase, content: NewContent): Steps {
+function* replace(
+  session: Session,
+  open: OpenDatabase,
+  content: NewContent,
+  onlyNew: boolean,
+): Steps {
+  const replica = replicaOf(session, open);
   try {
     yield* open.beginMoved(true);
-    yield* open.publish(publishContent(database, content.complete()));
+    if (onlyNew && replica.written) throw DqliteError.of('databaseExists');
+    yield* open.publish(publishContent(replica.database, content.complete()));
     content.published();
   } finally {
     open.releaseLock();
   }
 }
 
-function databaseOf({ shared }: Session, { name }: OpenDatabase): Database {
+function replicaOf({ shared }: Session, { name }: OpenDatabase): Replica {
   const replica = shared.machine.replicas.get(name);
   assert(replica !== undefined, 'an open database has a replica');
-  return replica.database;
+  return replica;
 }

@@ -1,5 +1,6 @@
 import { DqliteError, WireError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { Database } from '../../vfs/database.ts';
 import { DraftSpiller } from '../../vfs/draft-spiller.ts';
 import { isPageOne, replacePageOne } from '../../vfs/page-one.ts';
@@ -9,12 +10,15 @@ import { isPageOne, replacePageOne } from '../../vfs/page-one.ts';
  * where the pages of databases are: so little work is left at the end, while others wait. Those of a large file go to the disk.
  */
 export class NewContent {
+  /** Of the pages in their slots. Undefined: the client does not compare digests. */
+  readonly digest: PagesDigest | undefined;
   readonly #database: Database;
   readonly #pageCount: number;
   readonly #spiller: DraftSpiller;
   #slots: number[] = [];
 
-  constructor(database: Database, pageCount: number) {
+  constructor(database: Database, pageCount: number, digest: PagesDigest | undefined) {
+    this.digest = digest;
     this.#database = database;
     this.#pageCount = pageCount;
     this.#spiller = new DraftSpiller(this, database.store.memory);
@@ -41,7 +45,9 @@ export class NewContent {
     }
     for (let at = 0; at < pages.length; at += pageBytes) {
       const slot = memory.take();
-      memory.page(slot).set(pages.subarray(at, at + pageBytes));
+      const page = memory.page(slot);
+      page.set(pages.subarray(at, at + pageBytes));
+      this.digest?.add(page);
       this.#slots.push(slot);
     }
     this.#spiller.goOn();

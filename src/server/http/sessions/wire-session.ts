@@ -65,6 +65,8 @@ export class WireSession implements LinkUser {
    * @throws DqliteError, SessionEnded, or the error of `openLink`. No statement was executed
    */
   static async open(openLink: OpenLink, database: string, flags = 0n): Promise<WireSession> {
+    // The protocol would cut the name there, and open another database.
+    if (database.includes('\0')) throw DqliteError.of('textWithNul');
     const session = new WireSession();
     session.#link = await openLink(session);
     const filename = nameOfText(database);

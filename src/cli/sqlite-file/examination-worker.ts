@@ -1,0 +1,42 @@
+import { parentPort, workerData } from 'node:worker_threads';
+import { Failure, isExpected, UsageError } from '../../base/errors.ts';
+import { ExaminedFile } from './examined-file.ts';
+import type { ExaminationData, FromExamination } from './messages.ts';
+import { describeMissing } from './missing-features.ts';
+import type { OverlayFile } from './overlay-file.ts';
+import { OverlaySqlite } from './overlay-sqlite.ts';
+
+// The thread in which SQLite examines a file, while the main thread sends its pages.
+
+const { force, isQuick, name, path } = workerData as ExaminationData;
+const tell = (message: FromExamination): void => parentPort?.postMessage(message);
+
+async function examine(): Promise<void> {
+  const sqlite = await OverlaySqlite.load();
+  let given: OverlayFile | undefined;
+  try {
+    const examined = new ExaminedFile(sqlite, path, name);
+    const { image, missing } = examined;
+    if (missing.length > 0 && !force) {
+      throw new Failure(
+        `${name} needs ${describeMissing(missing)}, which dqlited lacks: --force loads it anyway, and what needs this fails until you drop it`,
+      );
+    }
+    // A rebuild could hide damage.
+    if (image === undefined) examined.check(isQuick);
+    const { file, pageCount } = image ?? examined.rebuild();
+    given = file;
+    tell({ type: 'image', image: { overlay: file.state, pageCount, missing } });
+    if (image !== undefined) examined.check(isQuick);
+  } finally {
+    sqlite.close(given);
+  }
+}
+
+examine().then(
+  () => tell({ type: 'sound' }),
+  (error: unknown) => {
+    if (!isExpected(error)) throw error;
+    tell({ type: 'refused', message: error.message, isUsage: error instanceof UsageError });
+  },
+);

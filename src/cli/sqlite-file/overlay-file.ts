@@ -1,0 +1,93 @@
+import { closeSync, fstatSync, ftruncateSync, readSync } from 'node:fs';
+import { openTemporaryFile, writeTemporary } from '../temporary-file.ts';
+
+/** The smallest page of SQLite. */
+const blockBytes = 512;
+
+/** An overlay file as plain data, which another thread can get. */
+export interface OverlayState {
+  /** The descriptor of the user's file. Undefined: there is none, and every block is in the temporary file. */
+  readonly original: number | undefined;
+  /** The descriptor of the temporary file, which has the changed blocks at their own offsets. */
+  temporary: number | undefined;
+  readonly changedBlocks: Set<number>;
+  sizeBytes: number;
+}
+
+/** A file that SQLite may change, on top of a file that stays as it is. */
+export class OverlayFile {
+  readonly state: OverlayState;
+  /** A read has met a place that is neither in the original nor changed: the original is cut off. */
+  hasGap = false;
+
+  /** @param original the descriptor of a file. Undefined: the overlay begins empty */
+  static over(original: number | undefined): OverlayFile {
+    const sizeBytes = original === undefined ? 0 : fstatSync(original).size;
+    return new OverlayFile({ original, temporary: undefined, changedBlocks: new Set(), sizeBytes });
+  }
+
+  constructor(state: OverlayState) {
+    this.state = state;
+  }
+
+  /** Fills `target`, with zeros behind the end of the file. Returns the number of bytes before that end. */
+  read(target: Uint8Array, offset: number): number {
+    const { changedBlocks, original, sizeBytes, temporary } = this.state;
+    const length = Math.max(0, Math.min(target.length, sizeBytes - offset));
+    const isChanged = (at: number): boolean =>
+      original === undefined || changedBlocks.has(Math.floor((offset + at) / blockBytes));
+    for (let from = 0; from < length; ) {
+      const changed = isChanged(from);
+      let to =
+        changedBlocks.size === 0 ? length : from + blockBytes - ((offset + from) % blockBytes);
+      while (to < length && isChanged(to) === changed) to += blockBytes;
+      const run = target.subarray(from, Math.min(to, length));
+      const isWhole = readInto(run, changed ? temporary : original, offset + from);
+      this.hasGap ||= !isWhole && !changed;
+      from = to;
+    }
+    target.fill(0, length);
+    return length;
+  }
+
+  write(bytes: Uint8Array, offset: number): void {
+    const { state } = this;
+    state.temporary ??= openTemporaryFile();
+    const end = offset + bytes.length;
+    for (let block = Math.floor(offset / blockBytes); block * blockBytes < end; block++) {
+      if (state.original === undefined || state.changedBlocks.has(block)) continue;
+      const start = block * blockBytes;
+      if (start < offset || start + blockBytes > end) {
+        const old = new Uint8Array(blockBytes);
+        this.read(old, start);
+        writeTemporary(state.temporary, old, start);
+      }
+      state.changedBlocks.add(block);
+    }
+    writeTemporary(state.temporary, bytes, offset);
+    state.sizeBytes = Math.max(state.sizeBytes, end);
+  }
+
+  truncate(sizeBytes: number): void {
+    this.state.sizeBytes = sizeBytes;
+    if (this.state.temporary !== undefined) ftruncateSync(this.state.temporary, sizeBytes);
+  }
+
+  close(): void {
+    for (const descriptor of [this.state.original, this.state.temporary]) {
+      if (descriptor !== undefined) closeSync(descriptor);
+    }
+  }
+}
+
+/** Returns false when the file ends before `target` is full. The rest has zeros then. */
+function readInto(target: Uint8Array, descriptor: number | undefined, offset: number): boolean {
+  let at = 0;
+  while (descriptor !== undefined && at < target.length) {
+    const count = readSync(descriptor, target, at, target.length - at, offset + at);
+    if (count === 0) break;
+    at += count;
+  }
+  target.fill(0, at);
+  return at === target.length;
+}

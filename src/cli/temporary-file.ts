@@ -1,0 +1,34 @@
+import { randomUUID } from 'node:crypto';
+import { openSync, unlinkSync, writeSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Failure } from '../base/errors.ts';
+
+/** Opens a temporary file without a name: however the process ends, nothing is left. Returns its descriptor. */
+export function openTemporaryFile(): number {
+  const path = join(tmpdir(), `dqlited-${randomUUID()}`);
+  try {
+    const descriptor = openSync(path, 'wx+', 0o600);
+    unlinkSync(path);
+    return descriptor;
+  } catch (error) {
+    throw noRoom(error as Error);
+  }
+}
+
+/** Writes all of `bytes` to a temporary file. @throws Failure */
+export function writeTemporary(descriptor: number, bytes: Uint8Array, position: number): void {
+  try {
+    for (let at = 0; at < bytes.length; ) {
+      at += writeSync(descriptor, bytes, at, bytes.length - at, position + at);
+    }
+  } catch (error) {
+    throw noRoom(error as Error);
+  }
+}
+
+function noRoom({ message }: Error): Failure {
+  return new Failure(
+    `a temporary file cannot be written in ${tmpdir()} (${message.split(',')[0]}): name another directory in TMPDIR`,
+  );
+}

@@ -1,0 +1,39 @@
+import { DqliteError } from '../../base/errors.ts';
+import { pageBytes } from '../../protocol/commands.ts';
+import type { RequestOf } from '../../protocol/requests.ts';
+import { countTables } from '../../vfs/count-tables.ts';
+import type { Session } from '../sessions/session.ts';
+import type { Steps } from '../waiting/task.ts';
+import { waitForTurn } from '../waiting/waits.ts';
+
+const formatWithTables = 2n;
+
+/** Other sessions have their turn after this time. */
+const timeSliceMs = 2;
+
+/** Lists the databases with committed content. */
+export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
+  const { clock, machine } = session.shared;
+  const { rights } = session.identity;
+  const withTables = format === formatWithTables;
+  const databases = [];
+  let sliceBeganAt = clock.now();
+  for (const name of [...machine.replicas.keys()]) {
+    if (clock.now() - sliceBeganAt > timeSliceMs) {
+      yield* session.task.pause((waiter) => waitForTurn(clock, waiter), undefined);
+      sliceBeganAt = clock.now();
+    }
+    if (machine.restoring) throw DqliteError.of('busy');
+    const replica = machine.replicas.get(name);
+    if (!replica?.replicated || (rights !== undefined && rights.rightTo(name) === undefined))
+      continue;
+    const { database, lastWriteMs } = replica;
+    databases.push({
+      name,
+      sizeBytes: database.committedPageCount * pageBytes,
+      writtenMs: lastWriteMs,
+      tables: withTables ? countTables((page) => database.page(page, database.committed)) : 0,
+    });
+  }
+  session.reply({ kind: withTables ? 'databasesWithTables' : 'databases', databases });
+}

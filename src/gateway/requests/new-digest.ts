@@ -1,0 +1,17 @@
+import { assert } from '../../base/assert.ts';
+import { loadHashing } from '../../base/hashing.ts';
+import { PagesDigest } from '../../protocol/pages-digest.ts';
+import type { Session } from '../sessions/session.ts';
+import type { Steps } from '../waiting/task.ts';
+import { waitForPromise } from '../waiting/waits.ts';
+
+/** Begins a digest of pages. Waits until the library is loaded. */
+export function* newDigest(session: Session): Steps<PagesDigest> {
+  let digest: PagesDigest | undefined;
+  const loaded = loadHashing().then((hashing) => {
+    digest = new PagesDigest(hashing);
+  });
+  yield* session.task.pause((waiter) => waitForPromise(loaded, waiter), undefined);
+  assert(digest !== undefined, 'the wait ends when the library is loaded');
+  return digest;
+}

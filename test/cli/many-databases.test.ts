@@ -1,0 +1,59 @@
+import { readdirSync } from 'node:fs';
+import t from 'tap';
+import { Connection } from '../../packages/client/src/connection.ts';
+import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { builtDqlited } from '../support/built-program.ts';
+import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { numberSetting } from '../support/settings.ts';
+
+t.setTimeout(300_000);
+
+const count = numberSetting('DATABASES', { short: 300, full: 2000 });
+const daemon = await daemonFor(t);
+
+async function create(name: string, schema: string): Promise<void> {
+  const database = await DatabaseConnection.open(await Connection.open(daemon.address), name);
+  await database.exec(schema, []);
+  database.close();
+}
+
+const numbers = Array.from({ length: count }).keys();
+await Promise.all(
+  Array.from({ length: 24 }, async () => {
+    for (const i of numbers) await create(`d${i}`, 'CREATE TABLE t(a)');
+  }),
+);
+// A schema of many pages, with definitions that overflow a page, and with things that are not counted.
+const tables = Array.from(
+  { length: 300 },
+  (_, i) => `CREATE TABLE t${i}(a UNIQUE /* ${'x'.repeat(20 * i)} */)`,
+);
+await create(
+  'wide',
+  `BEGIN; ${tables.join(';')}; CREATE TABLE sqlite(id INTEGER PRIMARY KEY AUTOINCREMENT); CREATE VIEW v AS SELECT 1; COMMIT`,
+);
+
+t.test('the list takes a few requests, however many databases there are', async (t) => {
+  const proxy = await FaultyProxy.before(t, [daemon.address]);
+  const { out } = await builtDqlited([
+    'database',
+    'list',
+    '--json',
+    '-s',
+    proxy.addresses.join(),
+    '--timeout',
+    '120000',
+  ]);
+  const listed = JSON.parse(out).map(({ tables }) => tables);
+  t.strictSame(listed, [...Array(count).fill(1), 301]);
+  t.ok(proxy.counts.requests < 20, `${proxy.counts.requests} requests`);
+});
+
+t.test('all dumps share one connection', async (t) => {
+  const proxy = await FaultyProxy.before(t, [daemon.address]);
+  const folder = await temporaryDirectory(t);
+  t.match(await builtDqlited(['dump', '--all', folder, '-s', proxy.addresses.join()]), { code: 0 });
+  t.equal(readdirSync(folder).length, count + 1);
+  t.ok(proxy.counts.connections < 10, `${proxy.counts.connections} connections`);
+});

@@ -1,0 +1,276 @@
+import type { ChildProcess } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { seededRandom } from '../../src/base/random.ts';
+import { TestCluster } from '../cluster/test-cluster.ts';
+import { builtDqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { type Fault, FaultyProxy } from '../support/faulty-proxy.ts';
+import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
+import { numberSetting } from '../support/settings.ts';
+import { until } from '../support/until.ts';
+
+// Import, dump, copy, rename and restore, each with a fault that the seed chooses. Native SQLite judges: exit code 0 means the new
+// content, and every other code means the old state. A command that is killed leaves one of both.
+
+t.setTimeout(900_000);
+
+const seed = numberSetting('SEED', 1);
+const rounds = numberSetting('ROUNDS', { short: 6, full: 24 });
+const random = seededRandom(seed);
+const pick = <T>(choices: readonly T[]): T => choices[random.int(0, choices.length - 1)] as T;
+
+const folder = await temporaryDirectory(t);
+const archive = join(folder, 'archive');
+const cluster = await TestCluster.of(t, 3, ['--backup-to', archive]);
+const proxy = await FaultyProxy.before(t, cluster.addresses);
+const direct = (...args: string[]) => dqlited([...args, '-s', cluster.addresses.join()]);
+let files = 0;
+const newPath = (): string => join(folder, `file-${++files}`);
+
+/** A short form of what native SQLite finds in a file. Opening a file recovers it, so call this after the command. */
+function judged(path: string): string {
+  try {
+    const verdict = sqlite(path, 'PRAGMA integrity_check').trim();
+    if (verdict !== 'ok') return 'damaged';
+    return createHash('sha256').update(contentOfFile(path)).digest('hex').slice(0, 12);
+  } catch {
+    return 'damaged';
+  }
+}
+
+async function contentOf(database: string): Promise<string> {
+  const path = newPath();
+  const { code, err } = await direct('dump', database, path);
+  if (code === 0) return judged(path);
+  if (/does not exist/.test(err)) return 'none';
+  throw new Error(err);
+}
+
+/** A file of about 1.3 MB, which takes two requests, in one of the states in which programs leave files. */
+function newFile(state = pick(['closed', 'log', 'journal'])): string {
+  const path = newPath();
+  sqlite(
+    path,
+    `PRAGMA page_size=${pick([512, 4096, 4096, 16_384])}`,
+    `CREATE TABLE t AS SELECT value * ${random.int(2, 9999)} % 10007 AS k, printf('%.600c', char(65 + value % 26)) AS v FROM generate_series(1, 1600)`,
+    'CREATE INDEX by_k ON t(k); CREATE TABLE u AS SELECT k FROM t; DELETE FROM u WHERE k % 3 = 0',
+  );
+  const unfinished = 'BEGIN; UPDATE t SET v = lower(v)';
+  if (state === 'log')
+    crashAfter(path, `PRAGMA journal_mode=WAL; DELETE FROM t WHERE k % 7 = 0; ${unfinished}`);
+  if (state === 'journal') crashAfter(path, unfinished);
+  return path;
+}
+
+function damage(path: string): string {
+  const bytes = readFileSync(path);
+  const at = random.int(0, bytes.length - 1);
+  const isCut = random.int(0, 1) === 0;
+  // The first bytes of pages hold their structure.
+  const flipped = pick([at, at - (at % 4096) + random.int(0, 11)]);
+  if (!isCut) bytes[flipped] ^= 1 << random.int(0, 7);
+  writeFileSync(path, isCut ? bytes.subarray(0, at) : bytes);
+  return isCut ? `cut at ${at}` : `flipped at ${flipped}`;
+}
+
+/** A copy of the archive, in which one of the objects may be damaged. */
+function archiveCopy(): { path: string; note: string } {
+  const path = newPath();
+  cpSync(savedArchive, path, { recursive: true });
+  const objects = readdirSync(path, { recursive: true, encoding: 'utf8' })
+    .map((name) => join(path, name))
+    .filter((name) => statSync(name).isFile() && statSync(name).size > 8192)
+    .sort();
+  return { path, note: random.int(0, 1) === 0 ? damage(pick(objects)) : 'whole' };
+}
+
+const archived = newFile('closed');
+await direct('import', 'archived', archived);
+const savedArchive = newPath();
+await until(
+  async () => {
+    const probe = newPath();
+    rmSync(savedArchive, { recursive: true, force: true });
+    try {
+      cpSync(archive, savedArchive, { recursive: true });
+    } catch {
+      // The server has renamed an object meanwhile.
+      return false;
+    }
+    const { code } = await dqlited([
+      'restore',
+      '--from',
+      savedArchive,
+      '--database',
+      'archived',
+      probe,
+    ]);
+    return code === 0 && judged(probe) === judged(archived);
+  },
+  () => 'the database in the archive',
+);
+let source = 'source';
+await direct('import', source, archived);
+const original = judged(archived);
+
+interface Move {
+  readonly args: string[];
+  readonly note?: string;
+  /** The source is damaged, so the command may refuse it. */
+  readonly mayFail?: boolean;
+  readonly observe: () => Promise<string> | string;
+  readonly before: string;
+  readonly after: () => string;
+  /** What a killed command may leave besides. */
+  readonly between?: string;
+  /** Texts in the conversation with the server, at which a fault is of special interest. */
+  readonly moments: string[];
+}
+
+/** A file with a write-ahead log that the command replaces. */
+function oldFile() {
+  const path = newPath();
+  const twin = newPath();
+  for (const one of [path, twin])
+    crashAfter(one, "PRAGMA journal_mode=WAL; CREATE TABLE t AS SELECT 'old'");
+  return { path, before: judged(twin), observe: () => judged(path) };
+}
+
+const moves: Record<string, (round: number) => Promise<Move>> = {
+  async import() {
+    const path = newFile();
+    const victims = readdirSync(folder)
+      .map((name) => join(folder, name))
+      .filter((one) => one === path || one === `${path}-wal`);
+    const note = random.int(0, 2) === 0 ? damage(pick(victims.sort())) : undefined;
+    const observe = () => contentOf('target');
+    return {
+      args: ['import', 'target', path],
+      note,
+      mayFail: note !== undefined,
+      observe,
+      before: await observe(),
+      after: () => judged(path),
+      moments: ['SQLite format', 'schema_version'],
+    };
+  },
+  async dump() {
+    const file = oldFile();
+    return {
+      ...file,
+      args: ['dump', source, file.path],
+      after: () => original,
+      moments: ['SQLite format'],
+    };
+  },
+  async copy(round) {
+    const to = `copy-${round}`;
+    return {
+      args: ['database', 'copy', source, to],
+      observe: () => contentOf(to),
+      before: 'none',
+      after: () => original,
+      moments: ['SQLite format', 'schema_version'],
+    };
+  },
+  async rename(round) {
+    const [from, to] = [source, `renamed-${round}`];
+    const observe = async () => {
+      const both = [await contentOf(from), await contentOf(to)];
+      if (both[1] === original) source = to;
+      return both.join();
+    };
+    return {
+      args: ['database', 'rename', from, to],
+      observe,
+      before: `${original},none`,
+      between: `${original},${original}`,
+      after: () => `none,${original}`,
+      moments: ['BEGIN IMMEDIATE', 'delete_database', 'COMMIT', 'COMMIT'],
+    };
+  },
+  async 'restore to a file'() {
+    const [{ note, path }, file] = [archiveCopy(), oldFile()];
+    return {
+      ...file,
+      args: ['restore', '--from', path, '--database', 'archived', file.path],
+      note,
+      mayFail: note !== 'whole',
+      after: () => original,
+      moments: [],
+    };
+  },
+  async 'restore into the cluster'() {
+    const { note, path } = archiveCopy();
+    const observe = () => contentOf('target');
+    return {
+      args: ['restore', '--from', path, '--database', 'archived', '--as', 'target'],
+      note,
+      mayFail: note !== 'whole',
+      observe,
+      before: await observe(),
+      after: () => original,
+      moments: ['SQLite format'],
+    };
+  },
+};
+
+let command: ChildProcess | undefined;
+const killLeader = async () => (await cluster.leader()).process.kill();
+const faults: Record<string, Fault> = {
+  'the leader is killed': { action: killLeader },
+  'the leader is killed before its answer': { losesAnswer: true, action: killLeader },
+  'leadership is handed over': { action: () => direct('cluster', 'transfer') },
+  'the connection is cut': { cuts: true },
+  'an answer is lost': { losesAnswer: true },
+  'a bit flips on the way': { flips: true },
+  'the command is killed': { action: () => command?.kill('SIGKILL') },
+};
+
+t.test('exit code 0 means the new content, and any other the old state', async (t) => {
+  let happened = 0;
+  for (let round = 0; round < rounds; round++) {
+    const name = Object.keys(moves)[round % Object.keys(moves).length] as string;
+    const move = await moves[name](round);
+    const faultName = pick(Object.keys(faults));
+    const fault = faults[faultName];
+    const atText = fault.flips || random.int(0, 1) === 0 ? undefined : pick(move.moments);
+    const when = atText === undefined ? { afterBytes: random.int(0, 1_400_000) } : { atText };
+    proxy.arm({ ...fault, ...when });
+    const onStart = (child: ChildProcess) => {
+      command = child;
+    };
+    const { code, err } = await builtDqlited(
+      [...move.args, '-s', proxy.addresses.join(), '--timeout', '120000'],
+      { onStart },
+    );
+    const hasHappened = proxy.arm(undefined);
+    if (hasHappened) happened++;
+    for (const node of cluster.nodes) if (!node.process.running) await cluster.start(node);
+
+    const what = `SEED=${seed} round ${round}: ${name} (${move.note ?? 'whole'}), ${hasHappened ? `${faultName} ${JSON.stringify(when)}` : 'no fault'}: exit ${code}, ${err.trim()}`;
+    const found = await move.observe();
+    const allowed =
+      code === 0
+        ? [move.after()]
+        : code === null
+          ? [move.before, move.between, move.after()]
+          : [move.before];
+    t.ok(found !== 'damaged' && allowed.includes(found), what, { found, allowed });
+    if (!move.mayFail && !fault.flips)
+      t.ok(code === 0 || code === null, 'the command gets over the fault');
+    t.notMatch(err, /bug of dqlited/);
+    // A late commit must not change what the next round takes for the old state.
+    if (code === null)
+      await direct(
+        'sql',
+        'target',
+        'BEGIN IMMEDIATE; SELECT count(*) FROM sqlite_schema; ROLLBACK',
+      );
+  }
+  t.ok(happened >= rounds / 3, `${happened} faults have happened`);
+});
