@@ -114,15 +114,24 @@ function wideFunctions(symbol: Symbols, memory: WasmMemory) {
   };
 }
 
-/** The places in the function table that only the build's own file system uses: its system calls and its `xOpen`. */
+/** The places in the function table that only the build's own file system uses: its system calls and its methods for names of files. */
 function systemCallPlaces(memory: WasmMemory, api: SqliteApi, table: WebAssembly.Table): number[] {
   // Members of sqlite3_vfs, as 32-bit words.
-  const member = { xOpen: 6, xGetSystemCall: 20, xNextSystemCall: 21 };
+  const member = {
+    xOpen: 6,
+    xDelete: 7,
+    xAccess: 8,
+    xFullPathname: 9,
+    xGetSystemCall: 20,
+    xNextSystemCall: 21,
+  };
   const unix = api.sqlite3_vfs_find(0);
   const word = (index: number) => memory.readUint32(unix + 4 * index);
   const nextSystemCall: Numeric = table.get(word(member.xNextSystemCall));
   const getSystemCall: Numeric = table.get(word(member.xGetSystemCall));
-  const places = new Set([word(member.xOpen)]);
+  const places = new Set(
+    [member.xOpen, member.xDelete, member.xAccess, member.xFullPathname].map(word),
+  );
   let name = nextSystemCall(unix, 0);
   while (name !== 0) {
     places.add(getSystemCall(unix, name));
