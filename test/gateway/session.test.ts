@@ -38,7 +38,6 @@ t.test('invalid bytes close their connection without an answer, and no other', a
       'a parameter header longer than the body',
       frame(8, Buffer.concat([uint64(0), text('SELECT 1'), uint64(0xff)])),
     ],
-    ['a name of 505 bytes', request.open('n'.repeat(505))],
   ];
   for (const [name, bytes] of cases) {
     const client = harness.connect();

@@ -93,6 +93,7 @@ t.test('an incomplete body is a WireError, unless only an optional field is miss
     ...['assign', 'connect', 'exec', 'query', 'execSql', 'querySql', 'ran', 'run'],
     ...['requestVote', 'requestVoteResult', 'appendEntries', 'appendEntriesResult'],
     'installSnapshot',
+    'load',
   ]);
   const accepted = new Set<string>();
   each(

@@ -57,6 +57,7 @@ export const rows: Readonly<Record<string, Row>> = {
   'open new': { send: request.open('new'), allowed: ['admin'], first: true },
   dump: { send: request.dump('shop'), allowed: readers },
   'dump payroll': { send: request.dump('payroll'), allowed: ['admin'] },
+  'checkedDump payroll': { send: frame(15, text('payroll'), 130), allowed: ['admin'] },
   'prepare SELECT': { send: request.prepare('SELECT * FROM t'), allowed: readers },
   'prepare INSERT': { send: request.prepare('INSERT INTO t VALUES (9)'), allowed: writers },
   load: {
