@@ -6,6 +6,7 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { loadFile } from '../../src/admin/load.ts';
+import { findDamage } from '../../src/cli/sqlite-file/find-damage.ts';
 import { connectTo } from '../../src/native/endpoints.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
@@ -145,8 +146,10 @@ t.test('a file that is cut off or damaged replaces nothing', async (t) => {
     const { code, err } = await load('good', file('bad'), '--force');
     t.not(code, 0, name);
     t.match(err, cause);
+    t.type(await findDamage(file('bad')), 'string');
   }
   t.equal(await contentOf('good'), contentOfFile(path));
+  t.equal(await findDamage(path), undefined);
   writeFileSync(file('bad'), changed);
   t.match(await load('quick', file('bad'), '--quick-check'), { code: 0 });
 });
@@ -185,6 +188,9 @@ t.test(
     t.match(await sql('module fts4', 'CREATE VIRTUAL TABLE g USING fts4(x)'), {
       err: /no such module: fts4/,
     });
+    const other = ['-s', (await daemonFor(t, ['--engine', 'wa-sqlite'])).address];
+    await dqlited(['import', 'app', file('module fts4'), '--force', ...other]);
+    t.match(await dqlited(['sql', 'app', 'DROP TABLE f', ...other]), { code: 0 }, 'with wa-sqlite');
     sqlite(
       file('series'),
       'PRAGMA page_size=1024',

@@ -13,6 +13,18 @@ const cacheKibibytes = 256 * 1024;
 const encodingAt = 56;
 const notADatabase = 26;
 
+/** SQLite has found damage in a file. */
+export class DamagedFile extends Failure {
+  readonly finding: string;
+
+  constructor(name: string, finding: string) {
+    super(
+      `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or save its rows with \`sqlite3 ${name} .recover\``,
+    );
+    this.finding = finding;
+  }
+}
+
 /** A user's file that SQLite has opened. `name` is its path as the user has typed it. */
 export class ExaminedFile {
   readonly #sqlite: OverlaySqlite;
@@ -75,7 +87,7 @@ export class ExaminedFile {
       (kinds.has('tokenizer') && finding.startsWith('unable to validate'));
     const damage = findings.find((finding) => !isHarmless(finding));
     if (damage === undefined) return;
-    throw this.#damaged(damage.replace(/^\*\*\* .*\n/, '').split('\n')[0] ?? damage);
+    throw new DamagedFile(this.#name, damage.replace(/^\*\*\* .*\n/, '').split('\n')[0] ?? damage);
   }
 
   /** Makes a copy whose pages have the size that servers need. VACUUM INTO keeps the rowids, and VACUUM does not. */
@@ -148,7 +160,10 @@ export class ExaminedFile {
       // The page size 65536 is written as 1.
       const pageSize = header.readUInt16BE(16) === 1 ? 65_536 : header.readUInt16BE(16);
       if (this.#file.state.sizeBytes < pageSize * header.readUInt32BE(28)) throw this.#cutOff();
-      throw this.#damaged(error.message.replace(/^SQLITE_\w+: (sqlite3 result code \d+: )?/, ''));
+      throw new DamagedFile(
+        this.#name,
+        error.message.replace(/^SQLITE_\w+: (sqlite3 result code \d+: )?/, ''),
+      );
     }
   }
 
@@ -161,12 +176,6 @@ export class ExaminedFile {
   }
 
   #cutOff(): Failure {
-    return this.#damaged('the file is cut off');
-  }
-
-  #damaged(cause: string): Failure {
-    return new Failure(
-      `SQLite cannot read ${this.#name}, which is damaged (${cause}): copy it again, or save its rows with \`sqlite3 ${this.#name} .recover\``,
-    );
+    return new DamagedFile(this.#name, 'the file is cut off');
   }
 }

@@ -87,6 +87,7 @@ export class OverlaySqlite {
     for (const database of this.#connections.splice(0)) database.close();
     for (const file of this.#files.values()) if (file !== kept) file?.close();
     this.#files.clear();
+    this.failure = undefined;
   }
 
   #vfsMethods(ioMethods: number) {
