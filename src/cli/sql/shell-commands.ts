@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Cluster } from '../../admin/cluster.ts';
-import { listDatabases } from '../../admin/databases.ts';
+import { listDatabases } from '../../admin/database-list.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { rowFormats } from '../../formats/row-printers.ts';
