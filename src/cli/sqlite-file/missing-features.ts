@@ -1,5 +1,5 @@
 import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
-import { quotedName } from '../quoted-name.ts';
+import { quotedName } from '../sql/sql-names.ts';
 
 /** Something that a schema needs, and that the SQLite of the servers lacks. */
 export interface MissingFeature {

@@ -7,7 +7,7 @@ import { Failure, UsageError } from '../../base/errors.ts';
 const companionEndings = ['-wal', '-shm', '-journal'];
 
 /** The first bytes of every SQLite database. */
-export const sqliteMagic = 'SQLite format 3\0';
+const sqliteMagic = 'SQLite format 3\0';
 
 /**
  * The path that a new SQLite file gets: behind symbolic links, where SQLite looks for its journal.
