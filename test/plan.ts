@@ -28,6 +28,7 @@ const longFiles = [
   'cli/demo',
   'cli/failures',
   'cli/import',
+  'cli/import-table',
   'cli/packages',
   'cli/setup',
   'cli/upgrade-in-place',

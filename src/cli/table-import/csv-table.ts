@@ -1,0 +1,221 @@
+import { UsageError } from '../../base/errors.ts';
+import type { Value } from '../../protocol/values.ts';
+import { type CellReader, CsvColumn, decimalMarkOf } from './csv-column.ts';
+import { type CsvLayout, detectLayout, isBlank, nameOfDelimiter, reachOf } from './csv-layout.ts';
+import { type Cells, csvRecords } from './csv-records.ts';
+import { distinctNames, type ExistingColumn, type ExistingTable } from './existing-table.ts';
+import { numberIn } from './numbers.ts';
+import type { SourceText } from './source-text.ts';
+import {
+  badLine,
+  type Chunk,
+  type DecimalMark,
+  type Extent,
+  type FileTable,
+  type Row,
+  SampleMisleads,
+  sampleRows,
+  shown,
+  type TableOptions,
+} from './table.ts';
+
+/** Reads a CSV or TSV file as a table. @throws UsageError when it is ambiguous, or does not fit the existing table */
+export async function csvTable(
+  source: SourceText,
+  options: TableOptions,
+  existing: ExistingTable | undefined,
+  extent: Extent,
+): Promise<FileTable> {
+  const layout = await detectLayout(source, options);
+  const file = await CsvRows.open(source, layout, options.header !== false);
+  const names = file.header ?? [];
+  const targets = existing && targetsOf(file, existing);
+  const columns = Array.from(
+    { length: file.width },
+    (_, i) => new CsvColumn(targets?.[i]?.affinity ?? 'none', options.null),
+  );
+  const isSample = !(await survey(file, columns, extent));
+  let mark: DecimalMark | undefined;
+  try {
+    mark = options.decimal ?? decimalMarkOf(source.name, columns, layout.delimiter);
+    if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
+  } catch (error) {
+    throw isSample ? new SampleMisleads() : error;
+  }
+  const style = { mark: mark ?? '.', isGuess: isSample && mark === undefined };
+  const newNames = distinctNames(columns.map((_, i) => names[i] ?? ''));
+  const described = columns.map((column, i) => {
+    const type = column.typeWith(style.mark);
+    // Spreadsheets save columns that were once in use.
+    const isUnused = file.header !== undefined && type === 'empty' && !names[i]?.trim();
+    if (existing && !targets?.[i] && !isUnused) throw existing.lacks(file.place, newNames[i] ?? '');
+    const name = targets?.[i]?.name ?? newNames[i] ?? '';
+    return { name, type: type === 'empty' ? 'TEXT' : type, isUnused, read: column.reader(style) };
+  });
+  return {
+    columns: described.filter(({ isUnused }) => !isUnused),
+    findings: findingsOf(file, layout, mark),
+    async *chunks() {
+      for await (const chunk of file.chunks()) yield valuesOf(chunk, described, source.name);
+    },
+  };
+}
+
+/** The records of a file without its title, its header and its empty rows. All have the same number of cells. */
+class CsvRows {
+  /** Undefined: the file has none. */
+  readonly header: Cells | undefined;
+  readonly width: number;
+  /** The line of the header, or of the first row. */
+  readonly line: number;
+  readonly #source: SourceText;
+  readonly #layout: CsvLayout;
+
+  static async open(source: SourceText, layout: CsvLayout, hasHeader: boolean): Promise<CsvRows> {
+    const first: { cells: Cells; line: number }[] = [];
+    for await (const { lineOf, rows } of csvRecords(source, layout, layout.skip)) {
+      for (const [i, cells] of rows.entries()) {
+        if (first.length < 2 && !isBlank(cells)) first.push({ cells, line: lineOf(i) });
+      }
+      if (first.length === 2) break;
+    }
+    const [top, next = top] = first;
+    if (top === undefined || next === undefined) throw new UsageError(`${source.name} has no rows`);
+    // The header or the rows may end with delimiters that the others lack.
+    const agree =
+      next.cells.length >= reachOf(top.cells) && reachOf(next.cells) <= top.cells.length;
+    const width = (hasHeader && agree ? next : top).cells.length;
+    return new CsvRows(source, layout, hasHeader ? top.cells : undefined, width, top.line);
+  }
+
+  private constructor(
+    source: SourceText,
+    layout: CsvLayout,
+    header: Cells | undefined,
+    width: number,
+    line: number,
+  ) {
+    this.#source = source;
+    this.#layout = layout;
+    this.header = header;
+    this.width = width;
+    this.line = line;
+  }
+
+  /** For messages about the header. */
+  get place(): string {
+    return `${this.#source.name}, line ${this.line}`;
+  }
+
+  /** @throws Failure for a row with another number of cells */
+  async *chunks(): AsyncGenerator<Chunk<Cells>> {
+    let isAtHeader = this.header !== undefined;
+    for await (const { lineOf, rows: records } of csvRecords(
+      this.#source,
+      this.#layout,
+      this.line - 1,
+    )) {
+      const rows = records.filter((cells) => !isBlank(cells));
+      if (isAtHeader) isAtHeader = rows.shift() === undefined;
+      const chunk = { rows, lineOf: (row: number) => lineOf(records.indexOf(rows[row] ?? [])) };
+      const bad = rows.findIndex((cells) => cells.length !== this.width);
+      if (bad >= 0) {
+        const count = rows[bad]?.length;
+        const cause = `${count} ${count === 1 ? 'cell' : 'cells'} instead of ${this.width}, separated by ${nameOfDelimiter(this.#layout.delimiter)}`;
+        throw badLine(this.#source.name, chunk.lineOf(bad), cause);
+      }
+      yield chunk;
+    }
+  }
+}
+
+/** The column of the table for each cell of a row. Undefined: the header has no name there. */
+function targetsOf(
+  { header, place, width }: CsvRows,
+  table: ExistingTable,
+): readonly (ExistingColumn | undefined)[] {
+  if (header === undefined) {
+    if (width === table.columns.length) return table.columns;
+    throw new UsageError(
+      `${place}: ${width} cells, and ${table.name} has ${table.columns.length} columns`,
+    );
+  }
+  const targets = header.map((name) => table.find(name));
+  for (const [i, name] of header.entries()) {
+    const target = targets[i];
+    if (target === undefined && name.trim() !== '') {
+      throw table.lacks(
+        place,
+        name,
+        targets.some(Boolean) ? '' : '; if this line is no header, add --no-header or --skip',
+      );
+    }
+    if (target !== undefined && targets.indexOf(target) < i) {
+      throw new UsageError(`${place}: the column ${shown(name)} is there twice`);
+    }
+  }
+  return targets;
+}
+
+/** Shows the columns their cells. Returns whether they have seen all. */
+async function survey(
+  file: CsvRows,
+  columns: readonly CsvColumn[],
+  extent: Extent,
+): Promise<boolean> {
+  let count = 0;
+  for await (const { rows } of file.chunks()) {
+    if (extent === 'sample' && count >= sampleRows) return false;
+    for (const [i, column] of columns.entries())
+      for (const cells of rows) column.learn(cells[i] ?? '');
+    count += rows.length;
+  }
+  return true;
+}
+
+/** A first line with a number above each column of numbers may be a row, which must not get lost as a header. */
+function refuseRowAsHeader(
+  { header = [], place }: CsvRows,
+  columns: readonly CsvColumn[],
+  mark: DecimalMark,
+): void {
+  const above = header.filter((name, i) => name.trim() !== '' && columns[i]?.hasNumbersWith(mark));
+  if (above.length === 0 || !above.every((name) => numberIn(name, mark, true))) return;
+  throw new UsageError(
+    `${place}: this may be a header or a row: say which with --header or --no-header`,
+  );
+}
+
+function valuesOf(
+  { lineOf, rows }: Chunk<Cells>,
+  columns: readonly { name: string; isUnused: boolean; read: CellReader }[],
+  file: string,
+): Chunk<Row> {
+  const valuesIn = (cells: Cells, row: number): Row => {
+    const values: Value[] = [];
+    let i = 0;
+    for (const { isUnused, name, read } of columns) {
+      const cell = cells[i++] ?? '';
+      const value = read(cell);
+      if (value === undefined) {
+        const cause = `${shown(cell)} is no number that the column ${name} can hold (see --decimal and --null)`;
+        throw badLine(file, lineOf(row), cause);
+      }
+      if (!isUnused) values.push(value);
+    }
+    return values;
+  };
+  return { rows: rows.map(valuesIn), lineOf };
+}
+
+function findingsOf(
+  { header, line }: CsvRows,
+  { delimiter }: CsvLayout,
+  mark: DecimalMark | undefined,
+): string[] {
+  return [
+    `cells separated by ${nameOfDelimiter(delimiter)}`,
+    ...(mark === undefined ? [] : [mark === ',' ? 'decimal commas' : 'decimal points']),
+    header === undefined ? 'no header' : `header in line ${line}`,
+  ];
+}

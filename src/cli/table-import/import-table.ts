@@ -1,0 +1,233 @@
+import type { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
+import { errorOfSignal } from '../../../packages/client/src/deadline.ts';
+import { ClientError } from '../../../packages/client/src/errors.ts';
+import { isUncertain } from '../../admin/leader-access.ts';
+import { Failure } from '../../base/errors.ts';
+import { counted } from '../../base/trace.ts';
+import { ProgressBar } from '../progress.ts';
+import { quotedName } from '../sql/sql-names.ts';
+import { say, type Terminal } from '../terminal.ts';
+import { csvTable } from './csv-table.ts';
+import { ExistingTable } from './existing-table.ts';
+import { jsonTable } from './json-table.ts';
+import { RefusedRows, RowInserter } from './row-inserter.ts';
+import { SourceFile } from './source-file.ts';
+import { SourceText } from './source-text.ts';
+import {
+  badLine,
+  type Extent,
+  type FileTable,
+  SampleMisleads,
+  type TableOptions,
+} from './table.ts';
+
+/** How a load begins, ends and is undone: as a transaction, or inside of one that is open. */
+const ownTransaction = { begin: 'BEGIN IMMEDIATE', commit: 'COMMIT', undo: 'ROLLBACK' };
+const savepoint = {
+  begin: 'SAVEPOINT dqlited_import',
+  commit: 'RELEASE dqlited_import',
+  undo: 'ROLLBACK TO dqlited_import; RELEASE dqlited_import',
+};
+
+/**
+ * Loads the rows of a CSV, TSV, JSON or JSON Lines file into a table, which it creates if there is none: all rows or none. Says what it has
+ * detected. An open transaction of the connection stays open.
+ * @param path "-" for stdin
+ * @throws UsageError when the file is ambiguous, Failure with the line of a bad row
+ */
+export async function importTable(
+  terminal: Terminal,
+  path: string,
+  options: TableOptions,
+  connection: DatabaseConnection,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  await withSourceFile(terminal, path, (file) =>
+    loadTable(terminal, file, options, connection, signal),
+  );
+}
+
+/** Opens a file for `loadTable`, which may be called several times. */
+export async function withSourceFile(
+  terminal: Terminal,
+  path: string,
+  work: (file: SourceFile) => Promise<void>,
+): Promise<void> {
+  const bar = new ProgressBar(terminal, 'reading');
+  const file = await SourceFile.open(path, terminal.in, (bytes) =>
+    bar.show(bytes, undefined),
+  ).finally(() => bar.end());
+  try {
+    await work(file);
+  } finally {
+    file.close();
+  }
+}
+
+/** See `importTable`. A ClientError means that nothing was loaded. */
+export async function loadTable(
+  terminal: Terminal,
+  file: SourceFile,
+  options: TableOptions,
+  connection: DatabaseConnection,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const bar = new ProgressBar(terminal, options.table);
+  file.onRead = (bytes) => {
+    if (signal?.aborted) throw errorOfSignal(signal);
+    bar.show(bytes, file.sizeBytes);
+  };
+  const source = new SourceText(file, options.encoding);
+  const existing = await ExistingTable.find(connection, options.table, signal);
+  const load = new TableLoad(source, options, existing, connection, signal);
+  const { inserted, read } = await load.run().finally(() => {
+    bar.end();
+    const findings = [
+      ...(file.isGzipped ? ['gzip'] : []),
+      source.encoding,
+      ...(load.table?.findings ?? []),
+    ];
+    if (load.table !== undefined) say(terminal, `${file.name}: ${findings.join(', ')}`);
+  });
+  if (existing === undefined) {
+    const columns = load.table?.columns.map(({ name, type }) => `${name} ${type}`.trimEnd());
+    say(terminal, `created ${options.table} (${columns?.join(', ')})`);
+  }
+  const ignored =
+    inserted < read ? `; its triggers or conflict clauses have taken ${read - inserted} more` : '';
+  say(terminal, `loaded ${counted(inserted, 'row')} into ${options.table}${ignored}`);
+}
+
+/** The attempts to load one file. */
+class TableLoad {
+  /** Undefined until the columns of the file are known. */
+  table: FileTable | undefined;
+  readonly #source: SourceText;
+  readonly #options: TableOptions;
+  readonly #existing: ExistingTable | undefined;
+  readonly #connection: DatabaseConnection;
+  readonly #signal: AbortSignal | undefined;
+
+  constructor(
+    source: SourceText,
+    options: TableOptions,
+    existing: ExistingTable | undefined,
+    connection: DatabaseConnection,
+    signal: AbortSignal | undefined,
+  ) {
+    this.#source = source;
+    this.#options = options;
+    this.#existing = existing;
+    this.#connection = connection;
+    this.#signal = signal;
+  }
+
+  /** Most files are read once, because their first rows tell the types. The result is always that of a look at all rows. */
+  async run(): Promise<RowInserter['counts']> {
+    for (const extent of ['sample', 'all'] as const) {
+      try {
+        this.table = undefined;
+        this.table = await this.#read(extent);
+        return await this.#load(this.table, undefined);
+      } catch (error) {
+        if (!(error instanceof SampleMisleads)) throw error;
+      }
+    }
+    throw new Failure(`${this.#source.name} was changed meanwhile; nothing was loaded`);
+  }
+
+  async #read(extent: Extent): Promise<FileTable> {
+    const { delimiter, format } = this.#options;
+    const { text } = await this.#source.start(1);
+    const named = format ?? (delimiter === undefined ? undefined : 'csv');
+    const looksLikeJson =
+      /^\s*(\{\s*["}]|\[\s*[[{\]"])/.test(text) || /\.(nd)?jsonl?(\.gz)?$/i.test(this.#source.name);
+    if (!(named?.startsWith('json') ?? looksLikeJson))
+      return csvTable(this.#source, this.#options, this.#existing, extent);
+    const mayBeWrapped = format !== 'jsonl' && !/^\s*\[/.test(text);
+    return jsonTable(this.#source, mayBeWrapped, this.#existing, extent);
+  }
+
+  /** @param suspects the attempt before has failed at one of these rows. This attempt only looks which, and commits nothing */
+  async #load(table: FileTable, suspects: RefusedRows | undefined): Promise<RowInserter['counts']> {
+    const columns = table.columns.map(({ name }) => ({
+      name,
+      hasDefault: this.#existing?.find(name)?.hasDefault === true,
+    }));
+    const inserter = new RowInserter({
+      connection: this.#connection,
+      signal: this.#signal,
+      table: this.#options.table,
+      columns,
+      suspects,
+    });
+    const transaction = await this.#begin();
+    try {
+      if (this.#existing === undefined) await this.#create(table);
+      await insertAll(table, inserter, suspects);
+      await this.#commit(transaction.commit);
+      return inserter.counts;
+    } catch (error) {
+      // The failure may have ended the transaction or the connection already.
+      const isUndone = await this.#connection.exec(transaction.undo, []).then(
+        () => true,
+        () => false,
+      );
+      if (!(error instanceof RefusedRows)) throw error;
+      const mayRepeat = suspects === undefined && (isUndone || transaction === ownTransaction);
+      if (error.count > 1 && mayRepeat) return this.#load(table, error);
+      const where = error.count > 1 ? ` (in one of the ${error.count} rows from there on)` : '';
+      throw badLine(this.#source.name, error.line, `${error.message}${where}`);
+    }
+  }
+
+  async #begin(): Promise<typeof ownTransaction> {
+    try {
+      await this.#exec(ownTransaction.begin);
+      return ownTransaction;
+    } catch (error) {
+      if (!(error instanceof ClientError && /within a transaction/.test(error.message)))
+        throw error;
+      await this.#exec(savepoint.begin);
+      return savepoint;
+    }
+  }
+
+  async #create({ columns }: FileTable): Promise<void> {
+    const definitions = columns.map(({ name, type }) => `${quotedName(name)} ${type}`.trimEnd());
+    await this.#exec(`CREATE TABLE ${quotedName(this.#options.table)} (${definitions.join(', ')})`);
+  }
+
+  async #commit(sql: string): Promise<void> {
+    try {
+      await this.#exec(sql);
+    } catch (error) {
+      if (!isUncertain(error)) throw error;
+      throw new Failure(
+        `the commit got no answer (${(error as Error).message}): ${this.#options.table} has either all rows or none of them, look before you try again`,
+      );
+    }
+  }
+
+  #exec(sql: string): Promise<unknown> {
+    return this.#connection.exec(sql, [], this.#signal);
+  }
+}
+
+/** The connection is free afterwards, also after a failure. */
+async function insertAll(
+  table: FileTable,
+  inserter: RowInserter,
+  suspects: RefusedRows | undefined,
+): Promise<void> {
+  try {
+    for await (const chunk of table.chunks()) {
+      await inserter.add(chunk);
+      if (suspects !== undefined && inserter.counts.read >= suspects.first + suspects.count) break;
+    }
+    await inserter.end();
+  } finally {
+    await inserter.idle;
+  }
+  if (suspects !== undefined) throw suspects;
+}

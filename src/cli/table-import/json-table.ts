@@ -1,0 +1,138 @@
+import { LosslessNumber, stringify } from 'lossless-json';
+import { UsageError } from '../../base/errors.ts';
+import type { Value } from '../../protocol/values.ts';
+import { distinctNames, type ExistingTable } from './existing-table.ts';
+import { type JsonRecord, jsonRecords } from './json-records.ts';
+import { type ColumnType, fits, integerOf, ValueKinds } from './numbers.ts';
+import type { SourceText } from './source-text.ts';
+import {
+  badLine,
+  type Chunk,
+  type Extent,
+  type FileTable,
+  type Row,
+  SampleMisleads,
+  sampleRows,
+  shown,
+} from './table.ts';
+
+/** SQLite's limit. Objects whose keys are data would otherwise fill the memory. */
+const maxColumns = 2000;
+
+/** A column without a declared type keeps numbers and texts as they are. */
+const declaredTypes: Readonly<Record<ColumnType, string>> = {
+  INTEGER: 'INTEGER',
+  REAL: 'REAL',
+  TEXT: 'TEXT',
+  mixed: '',
+  empty: '',
+};
+
+/**
+ * Reads JSON or JSON Lines as a table: each object is a row, and each key a column.
+ * @param mayBeWrapped the user has not said that the file is JSON Lines
+ */
+export async function jsonTable(
+  source: SourceText,
+  mayBeWrapped: boolean,
+  existing: ExistingTable | undefined,
+  extent: Extent,
+): Promise<FileTable> {
+  const kinds = new Map<string, ValueKinds>();
+  let count = 0;
+  let first: JsonRecord | undefined;
+  for await (const { lineOf, rows } of jsonRecords(source)) {
+    first ??= rows[0];
+    for (const [row, record] of rows.entries()) {
+      for (const [key, member] of Object.entries(record)) {
+        if (!kinds.has(key)) {
+          if (existing && !existing.find(key))
+            throw existing.lacks(`${source.name}, line ${lineOf(row)}`, key);
+          if (kinds.size === maxColumns)
+            throw badLine(source.name, lineOf(row), `more than ${maxColumns} different keys`);
+          kinds.set(key, new ValueKinds());
+        }
+        kinds.get(key)?.add(valueOfMember(member) ?? { type: 'null' });
+      }
+    }
+    count += rows.length;
+    if (extent === 'sample' && count >= sampleRows && kinds.size > 0) break;
+  }
+  if (first !== undefined && count === 1 && mayBeWrapped) refuseWrapper(source.name, first);
+  if (kinds.size === 0 && existing === undefined)
+    throw new UsageError(`${source.name} has no rows with keys`);
+  const keys = [...kinds.keys()];
+  // The keys "id" and "ID" may mean the same column of an existing table.
+  const names = existing ? keys.map((key) => existing.find(key)?.name ?? key) : distinctNames(keys);
+  const columns =
+    existing && keys.length === 0 ? existing.columns.map(({ name }) => name) : [...new Set(names)];
+  const types = [...kinds.values()].map(({ type }) => (existing ? 'mixed' : type));
+  const places = new Map(
+    keys.map((key, i) => [
+      key,
+      { column: columns.indexOf(names[i] ?? ''), type: types[i] ?? 'mixed' },
+    ]),
+  );
+  return {
+    columns: columns.map((name, i) => ({ name, type: declaredTypes[types[i] ?? 'mixed'] })),
+    findings: ['JSON'],
+    async *chunks() {
+      for await (const chunk of jsonRecords(source)) yield valuesOf(chunk, places, source.name);
+    },
+  };
+}
+
+/** Many services answer with one object around their rows. */
+function refuseWrapper(file: string, record: JsonRecord): void {
+  const hasObjects = (member: unknown): boolean =>
+    Array.isArray(member) && member[0]?.constructor === Object;
+  const key = Object.keys(record).find((one) => hasObjects(record[one]));
+  if (key === undefined) return;
+  throw new UsageError(
+    `${file} is one object, and its rows may be in ${shown(key)}: pipe it through \`jq '.${JSON.stringify(key)}'\`, or load it as one row with --format jsonl`,
+  );
+}
+
+function valuesOf(
+  { lineOf, rows }: Chunk<JsonRecord>,
+  places: ReadonlyMap<string, { column: number; type: ColumnType }>,
+  file: string,
+): Chunk<Row> {
+  const valuesIn = (record: JsonRecord, row: number): Row => {
+    const values: (Value | undefined)[] = [];
+    for (const key of Object.keys(record)) {
+      const place = places.get(key);
+      const value = valueOfMember(record[key]);
+      if (value === undefined) {
+        throw badLine(
+          file,
+          lineOf(row),
+          `${shown(key)} has a number that is too large, or half a character`,
+        );
+      }
+      if (place === undefined || !fits(place.type, value)) throw new SampleMisleads();
+      if (values[place.column] !== undefined)
+        throw badLine(file, lineOf(row), `the column ${shown(key)} is there twice`);
+      values[place.column] = value;
+    }
+    return values;
+  };
+  return { rows: rows.map(valuesIn), lineOf };
+}
+
+/** Objects and arrays become JSON texts, and integers beyond 64 bits their digits. Undefined: SQLite cannot hold the value. */
+function valueOfMember(member: unknown): Value | undefined {
+  if (member === null) return { type: 'null' };
+  if (typeof member === 'boolean') return { type: 'integer', value: member ? 1n : 0n };
+  if (typeof member === 'string') {
+    if (/\p{Surrogate}/u.test(member)) return undefined;
+    return member.includes('\0')
+      ? { type: 'textWithNul', value: member }
+      : { type: 'text', value: member };
+  }
+  if (!(member instanceof LosslessNumber)) return { type: 'text', value: stringify(member) ?? '' };
+  if (!/[.e]/i.test(member.value))
+    return integerOf(member.value) ?? { type: 'text', value: member.value };
+  const value = Number(member.value);
+  return Number.isFinite(value) ? { type: 'float', value } : undefined;
+}

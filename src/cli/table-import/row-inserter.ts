@@ -1,0 +1,144 @@
+import type { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
+import { ClientError } from '../../../packages/client/src/errors.ts';
+import type { Value } from '../../protocol/values.ts';
+import { quotedName } from '../sql/sql-names.ts';
+import type { Chunk, Row } from './table.ts';
+
+/** One statement inserts many rows: up to so many values, and about so many characters. */
+const batchValues = 4000;
+const batchLength = 1024 ** 2;
+
+const nullValue: Value = { type: 'null' };
+
+/** The table has refused one of the rows from `first` on, which are counted from 0. */
+export class RefusedRows extends Error {
+  readonly first: number;
+  readonly count: number;
+  /** The line of the first of these rows. */
+  readonly line: number;
+
+  constructor(cause: ClientError, first: number, count: number, line: number) {
+    super(cause.message, { cause });
+    this.first = first;
+    this.count = count;
+    this.line = line;
+  }
+}
+
+/** Where rows go. */
+export interface InsertTarget {
+  readonly connection: DatabaseConnection;
+  readonly signal: AbortSignal | undefined;
+  readonly table: string;
+  readonly columns: readonly { readonly name: string; readonly hasDefault: boolean }[];
+  /** These rows get a statement each, which tells the one that the table refuses. */
+  readonly suspects: RefusedRows | undefined;
+}
+
+/**
+ * Inserts rows while the caller parses the next ones. A statement leaves only when the one before it has succeeded: a failure may have ended the
+ * transaction, and a later statement would then be committed by itself.
+ */
+export class RowInserter {
+  /** The rows that were taken, and those of them that the table has got. */
+  readonly counts = { read: 0, inserted: 0 };
+  readonly #target: InsertTarget;
+  readonly #hasDefaults: boolean;
+  /** The columns that the rows of the batch set. */
+  #columns: readonly number[];
+  #values: Value[] = [];
+  #rowCount = 0;
+  #length = 0;
+  #firstLine: () => number = () => 0;
+  #running: Promise<void> = Promise.resolve();
+
+  constructor(target: InsertTarget) {
+    this.#target = target;
+    this.#hasDefaults = target.columns.some(({ hasDefault }) => hasDefault);
+    this.#columns = [...target.columns.keys()];
+  }
+
+  /** @throws RefusedRows, also for rows of earlier calls */
+  async add({ lineOf, rows }: Chunk<Row>): Promise<void> {
+    for (const [i, row] of rows.entries()) {
+      const columns = this.#hasDefaults ? this.#columnsOf(row) : this.#columns;
+      if (columns !== this.#columns) await this.#send();
+      this.#columns = columns;
+      if (this.#rowCount === 0) this.#firstLine = () => lineOf(i);
+      for (const column of columns) {
+        const value = row[column] ?? nullValue;
+        this.#values.push(value);
+        if (value.type === 'text' || value.type === 'textWithNul')
+          this.#length += value.value.length;
+      }
+      this.#rowCount++;
+      this.counts.read++;
+      if (this.#isFull()) await this.#send();
+    }
+  }
+
+  /** Inserts the last rows. */
+  async end(): Promise<void> {
+    await this.#send();
+    await this.#running;
+  }
+
+  /** Resolves when the connection is free. Rejects as `add` does. */
+  get idle(): Promise<void> {
+    return this.#running;
+  }
+
+  /** A column with a default is left out where a row has no value. Returns the present list if that is the same. */
+  #columnsOf(row: Row): readonly number[] {
+    const { columns } = this.#target;
+    const present = this.#columns;
+    const set = [...columns.keys()].filter((i) => row[i] !== undefined || !columns[i]?.hasDefault);
+    return set.length === present.length && set.every((i, at) => i === present[at]) ? present : set;
+  }
+
+  #isFull(): boolean {
+    const { suspects } = this.#target;
+    const { length } = this.#columns;
+    const isSuspect = suspects !== undefined && this.counts.read > suspects.first;
+    return (
+      isSuspect ||
+      length === 0 ||
+      this.#values.length + length > batchValues ||
+      this.#length > batchLength
+    );
+  }
+
+  async #send(): Promise<void> {
+    if (this.#rowCount === 0) return;
+    const [values, count, firstLine] = [this.#values, this.#rowCount, this.#firstLine];
+    const first = this.counts.read - count;
+    this.#values = [];
+    this.#rowCount = 0;
+    this.#length = 0;
+    await this.#running;
+    const { connection, signal } = this.#target;
+    this.#running = connection.execPrepared(this.#statement(count), values, signal).then(
+      ({ rowsAffected }) => {
+        this.counts.inserted += Number(rowsAffected);
+      },
+      (error: unknown) => {
+        throw isAboutRows(error) ? new RefusedRows(error, first, count, firstLine()) : error;
+      },
+    );
+    // The next call reports the failure.
+    this.#running.catch(() => {});
+  }
+
+  #statement(rowCount: number): string {
+    const { columns, table } = this.#target;
+    if (this.#columns.length === 0) return `INSERT INTO ${quotedName(table)} DEFAULT VALUES`;
+    const names = this.#columns.map((i) => quotedName(columns[i]?.name ?? ''));
+    const row = `(${names.map(() => '?').join()})`;
+    return `INSERT INTO ${quotedName(table)} (${names.join()}) VALUES ${row}${`,${row}`.repeat(rowCount - 1)}`;
+  }
+}
+
+/** SQLITE_ERROR from a function in a constraint or trigger, SQLITE_TOOBIG, SQLITE_CONSTRAINT and SQLITE_MISMATCH. */
+function isAboutRows(error: unknown): error is ClientError {
+  return error instanceof ClientError && [1, 18, 19, 20].includes((error.wire ?? 0) & 0xff);
+}

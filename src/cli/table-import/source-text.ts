@@ -1,0 +1,176 @@
+import { isAscii, isUtf8 } from 'node:buffer';
+import { UsageError } from '../../base/errors.ts';
+import { markedEncoding } from '../../base/text-file.ts';
+import type { SourceFile } from './source-file.ts';
+import { badLine, countOf } from './table.ts';
+
+/** Files that people take for tables, by their first bytes. */
+const otherFormats: readonly (readonly [start: string, advice: string])[] = [
+  ['SQLite format 3\0', 'an SQLite database: leave out --table'],
+  ['PK\x03\x04', 'a workbook or a ZIP archive: save the sheet as CSV, or unpack the file'],
+  ['\xd0\xcf\x11\xe0', 'a workbook: save the sheet as CSV'],
+  ['PAR1', 'a Parquet file: convert it to CSV'],
+  ['\x28\xb5\x2f\xfd', 'packed with zstd: unpack it first'],
+  ['\xfd7zXZ', 'packed with xz: unpack it first'],
+  ['BZh91AY', 'packed with bzip2: unpack it first'],
+];
+
+/** The bytes 0x80 to 0x9f of Windows-1252. Some releases of Node.js decode them as Latin-1. */
+const windowsCharacters = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
+
+/** Bytes that a text in Windows-1252 hardly has: common characters of UTF-8, unassigned bytes, and whole words of other alphabets. */
+const unlikeWindows =
+  /[\xc2\xc3][\x80-\xbf]|\xe2[\x80\x82][\x80-\xbf]|[\x81\x8d\x8f\x90\x9d]|[\xc0-\xff]{5}/;
+
+/** The most bytes that a character of UTF-8 has. */
+const maxCharacterBytes = 4;
+
+/** The text of a file. Without a mark or a flag it is UTF-8, or else Windows-1252. */
+export class SourceText {
+  readonly name: string;
+  /** As far as the file was read. */
+  encoding = 'utf-8';
+  readonly #file: SourceFile;
+  readonly #named: string | undefined;
+
+  /** @throws UsageError when `encoding` names none */
+  constructor(file: SourceFile, encoding: string | undefined) {
+    this.name = file.name;
+    this.#file = file;
+    try {
+      this.#named = encoding === undefined ? undefined : new TextDecoder(encoding).encoding;
+    } catch {
+      throw new UsageError(
+        `--encoding ${encoding} is unknown: name one like utf-8 or windows-1250`,
+      );
+    }
+  }
+
+  /** Reads the text from its beginning, without a byte order mark. */
+  async *chunks(): AsyncGenerator<string> {
+    let decoder: Decoder | undefined;
+    let line = 1;
+    const decoded = (bytes: Buffer | undefined): string => {
+      try {
+        return decoder?.decode(bytes) ?? '';
+      } catch (error) {
+        if (!(error instanceof Undecodable)) throw error;
+        const cause = `the text is not in ${error.expected}: name its encoding with --encoding`;
+        throw badLine(this.name, line + countOf(error.before, '\n'), cause);
+      }
+    };
+    for await (const bytes of this.#file.bytes()) {
+      const isFirst = decoder === undefined;
+      decoder ??= this.#decoderFor(bytes);
+      const text = decoded(bytes);
+      this.encoding = decoder.encoding;
+      line += countOf(text, '\n');
+      yield isFirst ? text.replace(/^\ufeff+/, '') : text;
+    }
+    yield decoded(undefined);
+    this.encoding = decoder?.encoding ?? this.encoding;
+  }
+
+  /** At least so many characters from the beginning, or the whole text. */
+  async start(length: number): Promise<{ text: string; isWhole: boolean }> {
+    let text = '';
+    for await (const chunk of this.chunks()) {
+      if (text.length >= length && chunk !== '') return { text, isWhole: false };
+      text += chunk;
+    }
+    return { text, isWhole: true };
+  }
+
+  #decoderFor(first: Buffer): Decoder {
+    const start = first.toString('latin1', 0, 16);
+    const advice = otherFormats.find(([magic]) => start.startsWith(magic))?.[1];
+    if (advice !== undefined) throw new UsageError(`${this.name} is ${advice}`);
+    const encoding = this.#named ?? markedEncoding(first);
+    if (encoding === 'utf-32') throw new UsageError(`${this.name} is in UTF-32: save it as UTF-8`);
+    if (encoding === undefined || encoding === 'utf-8')
+      return new Utf8Decoder(encoding === undefined);
+    if (encoding !== 'windows-1252') return standardDecoder(encoding);
+    return { encoding, decode: (bytes) => fromWindows(bytes?.toString('latin1') ?? '') };
+  }
+}
+
+interface Decoder {
+  readonly encoding: string;
+  /** @param bytes undefined at the end of the file @throws Undecodable */
+  decode(bytes: Buffer | undefined): string;
+}
+
+class Undecodable extends Error {
+  readonly expected: string;
+  /** The text of the chunk up to the wrong bytes. */
+  readonly before: string;
+
+  constructor(expected: string, before: string) {
+    super();
+    this.expected = expected;
+    this.before = before;
+  }
+}
+
+/** Decodes UTF-8. Both encodings have ASCII in common, so it can turn to Windows-1252 at the first other byte. */
+class Utf8Decoder implements Decoder {
+  encoding = 'utf-8';
+  #mayTurn: boolean;
+  /** The end of the last chunk, which may be half a character. */
+  #rest: Buffer = Buffer.alloc(0);
+
+  constructor(mayTurn: boolean) {
+    this.#mayTurn = mayTurn;
+  }
+
+  decode(more: Buffer | undefined): string {
+    const all = Buffer.concat([this.#rest, more ?? Buffer.alloc(0)]);
+    const bytes = all.subarray(0, more === undefined ? all.length : endOfCharacters(all));
+    this.#rest = all.subarray(bytes.length);
+    if (isAscii(bytes)) return bytes.toString('latin1');
+    if (this.encoding === 'utf-8' && isUtf8(bytes)) {
+      this.#mayTurn = false;
+      return bytes.toString();
+    }
+    const text = bytes.toString('latin1');
+    if (this.#mayTurn && !unlikeWindows.test(text)) {
+      this.encoding = 'windows-1252';
+      return fromWindows(text);
+    }
+    const expected = this.#mayTurn ? 'UTF-8 or Windows-1252 throughout' : 'UTF-8';
+    const isTurned = this.encoding !== 'utf-8';
+    const before = isTurned ? text.split(unlikeWindows, 1) : bytes.toString().split('\ufffd', 1);
+    throw new Undecodable(expected, before.join());
+  }
+}
+
+/** The place before a character of several bytes that may be incomplete. */
+function endOfCharacters(bytes: Buffer): number {
+  for (let at = bytes.length - 1; at > bytes.length - maxCharacterBytes; at--) {
+    if ((bytes[at] ?? 0) >= 0xc0) return at;
+  }
+  return bytes.length;
+}
+
+function fromWindows(latin1: string): string {
+  return latin1.replace(/[\x80-\x9f]/g, (byte) =>
+    windowsCharacters.charAt(byte.charCodeAt(0) - 0x80),
+  );
+}
+
+function standardDecoder(encoding: string): Decoder {
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  return {
+    encoding,
+    decode(bytes) {
+      try {
+        return decoder.decode(bytes, { stream: bytes !== undefined });
+      } catch {
+        throw new Undecodable(
+          encoding,
+          new TextDecoder(encoding).decode(bytes).split('\ufffd', 1).join(),
+        );
+      }
+    },
+  };
+}
