@@ -31,7 +31,7 @@ const programs = {
 
 /** What programs import from the package `dqlited`. */
 export const modules = {
-  client: 'packages/client/src/index.ts',
+  client: 'src/embedded/client.ts',
   server: 'src/embedded/index.ts',
   testing: 'src/testing/index.ts',
 };

@@ -16,7 +16,7 @@ const root = join(import.meta.dirname, '../..');
 const modules = {
   '@dqlited/client': 'packages/client/src/index.ts',
   '@dqlited/kysely': 'packages/kysely/src/index.ts',
-  dqlited: 'packages/client/src/index.ts',
+  dqlited: 'src/embedded/client.ts',
   'dqlited/server': 'src/embedded/index.ts',
   'dqlited/testing': 'src/testing/index.ts',
 };

@@ -9,7 +9,15 @@ import type { Role } from '../protocol/log.ts';
 import { choice, memberAddress, unsigned64 } from '../server/settings/setting-kinds.ts';
 import { type MemberDetails, memberTable } from './cluster-output.ts';
 import { addInviteCommand } from './invite.ts';
-import { parserOf, type ServersOptions, withJson, withServers } from './shared-options.ts';
+import { logsInStatus } from './local-overview.ts';
+import { askLocalServer, type LocalServerOptions } from './local-server.ts';
+import {
+  parsePath,
+  parserOf,
+  type ServersOptions,
+  withJson,
+  withServers,
+} from './shared-options.ts';
 import { fieldList } from './table.ts';
 import { print, say, type Terminal } from './terminal.ts';
 import { addUpgradeCheckCommand } from './upgrade-check.ts';
@@ -46,11 +54,17 @@ function addReading(cluster: Command, terminal: Terminal): void {
     .description(
       'show the members: their roles, whether they answer, and whether they follow the leader',
     )
-    .action(async (options: ReadOptions) => {
+    .option('--data-dir <DIR>', 'the data directory of a member on this machine', parsePath)
+    .action(async (options: ReadOptions & LocalServerOptions) => {
       const signal = signalOf({ timeoutMs: options.timeout });
+      const local =
+        options.dataDir === undefined
+          ? undefined
+          : await askLocalServer(options, terminal.environment, 'status');
       const cluster = new Cluster(options.servers, options.dial);
       const { leader, members } = await cluster.members(signal);
-      const logs = await cluster.logs(signal);
+      const told = await cluster.logs(signal);
+      const logs = told.length > 0 || local === undefined ? told : logsInStatus(local);
       const details = await Promise.all(
         members.map(async ({ id, address }) => ({
           ...(await probe(address, options.dial)),

@@ -80,6 +80,12 @@ export async function findLocalServer(
   environment: Environment,
 ): Promise<Status | undefined> {
   if (command.getOptionValueSource('servers') !== 'default') return undefined;
+  const options = command.opts<LocalServerOptions>();
+  if (options.dataDir !== undefined) {
+    const status = await askLocalServer(options, environment, 'status');
+    command.setOptionValueWithSource('servers', [status.address], 'default');
+    return status;
+  }
   const named = settings.address.kind.read(environment[variableOf('address')] ?? '');
   const address = 'value' in named ? named.value : await usualAddress(environment);
   const found = await askLocalServer(look, environment, 'status').catch(ignoreFailure);

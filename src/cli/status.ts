@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import { toJson } from '../base/json.ts';
-import type { Status } from '../server/observe/status.ts';
 import { clusterText } from './cluster-text.ts';
 import { duration } from './duration.ts';
-import { askLocalServer, type LocalServerOptions, withLocalServer } from './local-server.ts';
+import { type AnyStatus, localOverview } from './local-overview.ts';
+import { type LocalServerOptions, withLocalServer } from './local-server.ts';
 import { withJson } from './shared-options.ts';
 import { fieldList, textTable } from './table.ts';
 import { print, type Terminal } from './terminal.ts';
@@ -33,9 +33,7 @@ Examples:
   dqlited status --data-dir /var/lib/dqlited --json`,
     );
   withJson(withLocalServer(command, TIMEOUT_MS)).action(async (options: StatusOptions) => {
-    const { environment } = terminal;
-    const status = await askLocalServer(options, environment, 'status');
-    const cluster = await askLocalServer(options, environment, 'overview');
+    const { cluster, status } = await localOverview(options, terminal.environment);
     const text = options.json
       ? `${toJson({ ...status, cluster })}\n`
       : `${clusterText(cluster)}\n${statusText(status)}`;
@@ -43,7 +41,7 @@ Examples:
   });
 }
 
-function statusText(status: Status): string {
+function statusText(status: AnyStatus): string {
   const { leader } = status;
   const fields = fieldList([
     ['server', `${status.id} at ${status.address}`],
@@ -69,7 +67,8 @@ function statusText(status: Status): string {
 }
 
 /** Who may use the port. */
-function portText({ protection, tls }: Status): string {
+function portText({ protection, tls }: AnyStatus): string | undefined {
+  if (protection === undefined) return undefined;
   const texts: { readonly [protection: string]: string } = {
     'this machine': 'for programs on this machine only',
     'nobody checked': 'OPEN: without TLS, whoever reaches the port may do everything',
@@ -82,26 +81,27 @@ function portText({ protection, tls }: Status): string {
 }
 
 /** `NOSPACE` is in capitals because the operator must do something about it. */
-function diskText({ disk, diskReason, lacksSpace }: Status): string {
+function diskText({ disk, diskReason, lacksSpace }: AnyStatus): string {
   const backend = diskReason === '' ? `log on ${disk}` : `log on ${disk} (${diskReason})`;
   return lacksSpace
     ? `NOSPACE: this server takes no writes until there is space; ${backend}`
     : backend;
 }
 
-function logText(status: Status): string {
+function logText(status: AnyStatus): string {
   const { lastIndex, commitIndex, appliedIndex, snapshotIndex } = status;
   return `last ${lastIndex}, committed ${commitIndex}, applied ${appliedIndex}, snapshot ${snapshotIndex}`;
 }
 
 /** `DAMAGED` is in capitals because the disk may be about to fail. */
-function filesText({ scrub: { ageMs, damaged } }: Status): string | undefined {
+function filesText({ scrub }: AnyStatus): string | undefined {
+  const { ageMs, damaged = 0 } = scrub ?? {};
   if (damaged > 0) return `DAMAGED in ${damaged} places since the start: replace the disk`;
   return ageMs === undefined ? undefined : `all whole ${duration(ageMs)} ago`;
 }
 
 /** `LAGS` is in capitals because the operator must do something about it. */
-function archiveText({ archive }: Status): string | undefined {
+function archiveText({ archive }: AnyStatus): string | undefined {
   if (archive === undefined) return undefined;
   const { ageMs, lags, problem, to, writer } = archive;
   const age = ageMs === undefined ? 'age not known yet' : `${duration(ageMs)} old`;
@@ -111,7 +111,8 @@ function archiveText({ archive }: Status): string | undefined {
 }
 
 /** How long clients and other servers had to wait because a thread was busy. */
-function turnsText({ longestTurns }: Status): string {
+function turnsText({ longestTurns }: AnyStatus): string | undefined {
+  if (longestTurns === undefined) return undefined;
   const turns = Object.entries(longestTurns).map(([thread, { because, ms }]) => {
     const why = because === undefined ? '' : ` (${because})`;
     return `${thread} thread ${ms.toFixed(0)} ms${why}`;
@@ -120,7 +121,7 @@ function turnsText({ longestTurns }: Status): string {
 }
 
 /** One line for each request for SQL that is not answered yet. */
-function statementsText({ statements }: Status): string {
+function statementsText({ statements = [] }: AnyStatus): string {
   if (statements.length === 0) return '';
   const rows = statements.map(({ client, database, forMs, waitsFor, sql }) => [
     duration(forMs),

@@ -3,7 +3,8 @@ import { Failure } from '../base/errors.ts';
 import { toJson } from '../base/json.ts';
 import { escaped } from '../base/terminal-text.ts';
 import { nextRestart } from '../server/observe/next-restart.ts';
-import { askLocalServer, type LocalServerOptions, withLocalServer } from './local-server.ts';
+import { localOverview } from './local-overview.ts';
+import { type LocalServerOptions, withLocalServer } from './local-server.ts';
 import { withJson } from './shared-options.ts';
 import { textTable } from './table.ts';
 import { print, type Terminal } from './terminal.ts';
@@ -30,7 +31,7 @@ Examples:
   until dqlited cluster upgrade-check; do sleep 1; done`,
     );
   withJson(withLocalServer(command, TIMEOUT_MS)).action(async (options: UpgradeCheckOptions) => {
-    const overview = await askLocalServer(options, terminal.environment, 'overview');
+    const { cluster: overview } = await localOverview(options, terminal.environment);
     const { leader } = overview;
     const { next, reason, safe } = nextRestart(overview);
     const members = overview.members.map(({ id, address, role, version }) => {

@@ -57,6 +57,8 @@ export interface MemberReport {
   readonly state: string;
   /** The addresses of the servers to which it could not connect the last time. */
   readonly unreachable: readonly string[];
+  /** How many committed entries of its leader it has not got yet. Undefined: it follows nobody, or an older version. */
+  readonly lag?: number | undefined;
   /** The newest fingerprint of its databases. Undefined: it has none yet, or an older version. */
   readonly fingerprint?: Fingerprint | undefined;
 }
@@ -98,10 +100,11 @@ export function readReport(text: string): Report {
 }
 
 function memberReportOf(value: unknown): MemberReport {
-  const { fingerprint, state, unreachable } = objectOf(value);
+  const { fingerprint, lag, state, unreachable } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
+    ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
   };
 }

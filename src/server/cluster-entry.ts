@@ -77,7 +77,9 @@ export class ClusterEntry {
     const members = configuration.servers.filter((one) =>
       failed.some(({ id: to }) => to === one.id),
     );
-    const member = { state, unreachable: members.map((one) => one.address) };
+    const log = state === 'follower' && leader !== undefined ? node?.raft : undefined;
+    const lag = log && log.clusterCommit - log.commitIndex;
+    const member = { state, lag, unreachable: members.map((one) => one.address) };
     const cluster = founding?.cluster;
     return { version, id, address, state: 'member', cluster, founding, leader, member };
   }

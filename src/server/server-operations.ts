@@ -1,5 +1,6 @@
 import { statfs } from 'node:fs/promises';
 import type { Dial } from '../../packages/client/src/socket.ts';
+import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import type {
   InvitationMade,
   InvitationRequest,
@@ -19,7 +20,6 @@ import type { PageStore } from '../vfs/page-store.ts';
 import type { ClientAccess } from './access/client-access.ts';
 import type { Listener } from './clients/listener.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
-import { logsFromLeader, reportsOfMembers } from './members/cluster-overview.ts';
 import { memberLogs } from './members/cluster-view.ts';
 import type { PortProtection } from './members/port-protection.ts';
 import { type Health, healthOf } from './observe/health.ts';

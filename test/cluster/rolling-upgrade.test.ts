@@ -1,54 +1,98 @@
 import t from 'tap';
-import { directoryUntilExit } from '../support/daemon.ts';
-import { olderVersion } from '../support/older-version.ts';
+import { packageVersion } from '../../src/server/process/package-version.ts';
+import { builtRelease } from '../support/built-release.ts';
+import { dqlited } from '../support/command-line.ts';
+import { releases } from '../support/releases.ts';
 import { ciOnly } from '../support/settings.ts';
+import { until } from '../support/until.ts';
 import { allWell } from './acknowledgements.ts';
 import { dumpHash } from './dump-hash.ts';
 import { Load } from './load.ts';
-import { type Node, TestCluster } from './test-cluster.ts';
+import { TestCluster } from './test-cluster.ts';
 
-// An older version with other packages has to install them.
-t.setTimeout(480_000);
+// A release with other packages has to install them.
+t.setTimeout(900_000);
 
 /** Enough writes that all servers have taken part in some. */
 const WRITES = 200;
 
-const older = ciOnly.skip ? { missing: ciOnly.skip } : olderVersion(directoryUntilExit());
+for (const { commit, version } of releases()) {
+  if (version === packageVersion()) continue;
+  t.test(
+    `three servers of ${commit} are upgraded as docs/operations.md says`,
+    ciOnly,
+    async (t) => {
+      const older = builtRelease(commit);
+      const cluster = await TestCluster.empty(t);
+      cluster.command = older;
+      for (let at = 0; at < 3; at++) await cluster.add();
+      await cluster.untilRoles({ voter: 3 });
+      const load = await Load.start(cluster.addresses);
+      t.teardown(() => load.close());
+      const restart = async (node, command) => {
+        t.equal(await node.process.stop(), 0);
+        cluster.command = command;
+        await cluster.start(node);
+        await load.more(WRITES);
+      };
+      await load.more(WRITES);
+      await newCommandsReach(t, cluster, version);
 
-t.test('an older and this version are one cluster', { skip: older.missing ?? false }, async (t) => {
-  if (older.missing !== undefined) return;
-  t.comment(`the older version is ${older.commit}`);
-  const cluster = await TestCluster.empty(t);
-  cluster.command = older.program;
-  for (let at = 0; at < 3; at++) await cluster.add();
-  await cluster.untilRoles({ voter: 3 });
-  const load = await Load.start(cluster.addresses);
-  t.teardown(() => load.close());
+      const waiting = new Set(cluster.nodes);
+      // The operator asks on any of the servers, old or new.
+      for (const asked of cluster.nodes) {
+        const { members, next } = await untilSafe(asked);
+        const node = cluster.at(next.address);
+        t.ok(waiting.delete(node), `${next.address} is still old`);
+        const leads = members.some(({ address, leader }) => leader && address === next.address);
+        t.ok(!leads || waiting.size === 0, 'the leader comes last');
+        await restart(node, undefined);
+      }
+      const [first] = cluster.nodes;
+      t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
-  const restart = async (node: Node, command: string | undefined): Promise<void> => {
-    await node.process.stop();
-    cluster.command = command;
-    await cluster.start(node);
-    await cluster.untilRoles({ voter: 3 });
-    await load.more(WRITES);
-  };
-  const leader = await cluster.leader();
-  const [first, second] = cluster.nodes.filter((node) => node !== leader) as [Node, Node];
+      const leader = await cluster.leader();
+      await restart(leader, older);
+      await cluster.untilApplied();
+      t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
+      await restart(leader, undefined);
 
-  await restart(first, undefined);
-  t.equal(await cluster.leader(), leader, 'the older version leads, and a new server follows');
+      await load.stop();
+      t.strictSame(
+        await load.check(),
+        allWell,
+        `none of ${load.acknowledged.length} writes is lost`,
+      );
+      await cluster.untilApplied();
+      const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
+      t.equal(new Set(hashes).size, 1, 'all servers have the same database');
+    },
+  );
+}
 
-  await cluster.members.transfer(BigInt(first.id));
-  await load.more(WRITES);
-  t.equal(await cluster.leader(), first, 'a new server leads, and the older version follows');
+/** The new program is installed, and the old servers still run. */
+async function newCommandsReach(t, cluster, version) {
+  for (const { directory } of cluster.nodes) {
+    const { code, out } = await dqlited(['status', '--data-dir', directory, '--timeout', '30000']);
+    t.equal(code, 0);
+    t.match(out, new RegExp(`^cluster.* leads[^]+^version +${version}`, 'm'));
+    t.notMatch(out, /undefined|NaN/);
+  }
+  const { directory } = await cluster.leader();
+  const { out } = await dqlited(['cluster', 'list', '--data-dir', directory, '--json']);
+  const member = { role: 'voter', lastIndex: Number, lag: Number };
+  t.match(JSON.parse(out), [member, member, member]);
+}
 
-  await restart(first, older.program);
-  t.not(await cluster.leader(), first, 'the older version has the data of the new one');
-
-  for (const node of [first, second, leader]) await restart(node, undefined);
-  await load.stop();
-  t.strictSame(await load.check(), allWell, `${load.acknowledged.length} writes`);
-  await cluster.untilApplied();
-  const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));
-  t.equal(new Set(hashes).size, 1, 'all servers have the same database');
-});
+/** Asks until the exit code is 0, and returns the answer. */
+async function untilSafe({ directory }) {
+  let said = { code: 1, out: '', err: '' };
+  await until(
+    async () => {
+      said = await dqlited(['cluster', 'upgrade-check', '--data-dir', directory, '--json']);
+      return said.code === 0;
+    },
+    () => said.err,
+  );
+  return JSON.parse(said.out);
+}

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -7,6 +8,7 @@ import { Cluster } from '../../src/admin/cluster.ts';
 import { askControl } from '../../src/server/observe/control.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { outside } from '../support/outside.ts';
 import { freePort, type ServerProcess, startServer } from '../support/server-process.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
@@ -65,6 +67,14 @@ t.test('a server can listen on an abstract unix socket', async (t) => {
   const message = `${name}: an address that starts with @ needs Node.js 22 or newer: update Node.js, or use an address HOST:PORT`;
   if (isNode20) await t.rejects(connecting, { code: 'misuse', message });
   else (await connecting).close();
+
+  const program = `import { connect } from 'dqlited';
+    const database = await connect({ servers: ['${name}'], database: 'app' });
+    console.log(await database.query('SELECT count(*) AS n FROM a').first());
+    database.close();`;
+  const command = outside(process.execPath, ['--input-type=module', '--eval', program]);
+  const said = execFileSync(...command, { cwd: import.meta.dirname, encoding: 'utf8' });
+  t.equal(said, '{ n: 0 }\n', 'the package dqlited connects on each Node.js');
 });
 
 t.test(

@@ -59,9 +59,27 @@ const cases: readonly {
     ...{ safe: true, next: 2, reason: /^restart/ },
   },
   {
-    name: 'C servers are not upgraded',
+    name: 'members that tell no version come after the other old ones',
     members: [member(1, newer), member(2, cServer), member(3)],
     ...{ safe: true, next: 3, reason: /^restart/ },
+  },
+  {
+    name: 'under a leader that tells no version, the follower that tells none is next',
+    members: [
+      member(1, { ...cServer, lag: undefined }),
+      member(2, newer),
+      member(3, { ...cServer, lag: undefined }),
+    ],
+    safe: true,
+    next: 3,
+    reason: /^restart \S+ next \(voter\); it runs the first release of dqlited, or C dqlite$/,
+  },
+  {
+    name: 'the operator learns of a voter whose log nobody knows',
+    members: [1, 2, 3].map((id) => member(id, { ...cServer, lag: undefined })),
+    safe: true,
+    next: 2,
+    reason: /; 10\.0\.0\.3:9001 answers, but nobody tells whether it has the whole log$/,
   },
   {
     name: 'a server that does not answer comes first, also when a majority would be left',
@@ -87,7 +105,7 @@ const cases: readonly {
   {
     name: 'a C server that leads does not tell how far the others are',
     members: [member(1, { ...cServer, lag: undefined }), member(2, { lag: undefined }), member(3)],
-    ...{ safe: false, next: 2, reason: /^the leader 10\.0\.0\.1:9001 does not say/ },
+    ...{ safe: false, next: 1, reason: /^the leader 10\.0\.0\.1:9001 does not say/ },
   },
   {
     name: 'a broken network must be mended first',

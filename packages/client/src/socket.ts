@@ -37,10 +37,18 @@ export function dialWithLogin(dial: Dial, login: Login): Dial {
 /** Before version 22, Node.js adds zeros to the name of an abstract unix socket. For the kernel that is another name. */
 const changesNames = Number(process.versions.node.split('.')[0]) < 22;
 
+let abstractDial: Dial | undefined;
+
+/** Names the way to abstract unix sockets where Node.js has none. The package `dqlited` has one, in its addon. */
+export function useAbstractDial(dial: Dial): void {
+  abstractDial = dial;
+}
+
 /** Connects in plain text. */
 export const dialWithNode: Dial = (endpoint, options) => {
   if (!('path' in endpoint)) return connect({ ...endpoint, ...options });
   if (!changesNames) return connect({ ...endpoint, onread: options.onread });
+  if (abstractDial !== undefined) return abstractDial(endpoint, options);
   throw new Error(
     'an address that starts with @ needs Node.js 22 or newer: update Node.js, or use an address HOST:PORT',
   );

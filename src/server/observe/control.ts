@@ -134,7 +134,9 @@ export function askControl<Q extends Question>(
     const timer = setTimeout(() => fail(busy), timeoutMs);
     socket.on('error', (error: NodeJS.ErrnoException) => fail(refusalOf(directory, error)));
     socket.on('close', () => {
-      fail(`the server on ${directory} did not answer: it is stopping, or too busy; try again`);
+      fail(
+        `the server on ${directory} did not answer: it is stopping, too busy, or too old for this command; try again`,
+      );
     });
     const foreign = `the program that answers on ${join(directory, SOCKET_NAME)} is not dqlited`;
     answers.on('error', () => fail(foreign));

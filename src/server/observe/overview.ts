@@ -15,7 +15,7 @@ export type MemberOverview = {
   /** A server without data answers at its address. */
   readonly isEmpty: boolean;
   readonly version: string | undefined;
-  /** How many entries of the log it does not have yet. Only the leader knows. */
+  /** How many entries of the log it does not have yet. From the leader, or from the member itself if the leader does not tell. */
   readonly lag: number | undefined;
   /** For how long its log has not followed the leader, or the leader has not heard of it. Undefined when it follows. */
   readonly behindMs: number | undefined;
@@ -80,7 +80,7 @@ function memberOf(
     isEmpty: empty.has(id),
     state: report?.member?.state,
     version: report?.version,
-    lag: log?.lag,
+    lag: log?.lag ?? (logs.length === 0 && role !== 'spare' ? report?.member?.lag : undefined),
     behindMs: isBehind ? log.followedMs : report === undefined ? log?.answeredMs : undefined,
     problem: isBehind ? log.problem : undefined,
     cannotReach: servers

@@ -1,8 +1,8 @@
-import type { Dial } from '../../../packages/client/src/socket.ts';
-import { Cluster, describeServer, isUnknownRequest, reportOf } from '../../admin/cluster.ts';
-import type { Server } from '../../protocol/log.ts';
-import type { Report } from '../../protocol/report.ts';
-import type { MemberLog } from '../../protocol/responses.ts';
+import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Server } from '../protocol/log.ts';
+import type { Report } from '../protocol/report.ts';
+import type { MemberLog } from '../protocol/responses.ts';
+import { Cluster, describeServer, isUnknownRequest, reportOf } from './cluster.ts';
 
 /** How long the other servers may take to answer. */
 const TIMEOUT_MS = 2000;
