@@ -58,15 +58,20 @@ export async function findCredentials(
   }
   if (environment.AWS_WEB_IDENTITY_TOKEN_FILE) {
     const roleSessionName = environment.AWS_ROLE_SESSION_NAME || 'dqlited';
+    const roleArn = environment.AWS_ROLE_ARN ?? '';
     return ask('AWS_WEB_IDENTITY_TOKEN_FILE', () =>
-      fromTokenFile({ clientConfig, roleSessionName })(caller),
+      fromTokenFile({ clientConfig, roleArn, roleSessionName })(caller),
     );
   }
   if (
     environment.AWS_CONTAINER_CREDENTIALS_FULL_URI ||
     environment.AWS_CONTAINER_CREDENTIALS_RELATIVE_URI
   ) {
-    return ask('the service for containers', fromHttp());
+    const provider = fromHttp({
+      awsContainerAuthorizationToken: environment.AWS_CONTAINER_AUTHORIZATION_TOKEN ?? '',
+      awsContainerAuthorizationTokenFile: environment.AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE ?? '',
+    });
+    return ask('the service for containers', provider);
   }
   const isDisabled = environment.AWS_EC2_METADATA_DISABLED?.toLowerCase() === 'true';
   const found = isDisabled ? undefined : await fromInstanceMetadata()().catch(() => undefined);
