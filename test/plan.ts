@@ -39,6 +39,7 @@ const longFiles = [
   'gateway/same-answers',
   'serializability/cluster',
   'server/access-over-tls',
+  'server/http-limits',
   'server/http-login',
   'server/larger-transactions',
   'server/long-statements',

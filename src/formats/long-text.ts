@@ -57,7 +57,8 @@ async function writePieces(
   await target.write(held);
 }
 
-function* piecesOf(text: string): Generator<string> {
+/** A text in pieces of about `PIECE_LENGTH`. */
+export function* piecesOf(text: string): Generator<string> {
   for (let start = 0; start < text.length; ) {
     // The halves of a surrogate pair stay together.
     const splitsPair = (text.codePointAt(start + PIECE_LENGTH - 1) ?? 0) > 0xffff;

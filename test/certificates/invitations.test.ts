@@ -14,6 +14,7 @@ import {
 import { clientNamed, type Holder, serverOn } from '../../src/certificates/holder.ts';
 import { Invitations } from '../../src/certificates/invitations.ts';
 import { formatToken, type JoinToken, parseToken } from '../../src/certificates/token.ts';
+import { ClientMemory } from '../../src/gateway/sessions/client-memory.ts';
 import { ClientAccess } from '../../src/server/access/client-access.ts';
 import { originOf } from '../../src/server/clients/client-origin.ts';
 import { admissionRoute } from '../../src/server/http/admission-route.ts';
@@ -42,7 +43,8 @@ async function inviting(t: Test, credentials?: Credentials) {
   const http = new HttpServer({
     routes: [admissionRoute(invitations, access.audit)],
     login: new HttpLogin(access),
-    bodies: { longest: 10_000, together: 100_000 },
+    maxBodyBytes: 10_000,
+    memory: new ClientMemory(100_000, clock, [], () => {}),
     ownName: undefined,
     logger: nullLogger,
   });

@@ -46,10 +46,16 @@ export function statement(sql: string, ...values: (string | number | null)[]) {
 }
 
 /** Sends JSON. */
-export async function post(
+export function post(url: string, body: unknown): ReturnType<typeof ask> {
+  return ask(url, JSON.stringify(body));
+}
+
+/** Sends a body as it is. The answer keeps a byte order mark. */
+export async function ask(
   url: string,
-  body: unknown,
+  body: string | Uint8Array,
+  headers: Record<string, string> = {},
 ): Promise<{ readonly status: number; readonly body: string }> {
-  const response = await fetch(url, { method: 'POST', body: JSON.stringify(body) });
-  return { status: response.status, body: await response.text() };
+  const response = await fetch(url, { method: 'POST', body, headers });
+  return { status: response.status, body: String(Buffer.from(await response.arrayBuffer())) };
 }

@@ -15,29 +15,39 @@ export interface MemoryHolder {
 export class ClientMemory {
   readonly limitBytes: number;
   readonly #clock: Clock;
-  readonly #holders: Iterable<MemoryHolder>;
+  readonly #sessions: Iterable<MemoryHolder>;
+  readonly #others = new Set<MemoryHolder>();
   readonly #onFull: (heldBytes: number) => void;
   #heldBytes = 0;
   #relieving = false;
 
   /**
-   * @param holders all clients
+   * @param sessions all clients of dqlite's protocol
    * @param onFull called when a client has to free memory, with the bytes that it held
    */
   constructor(
     limitBytes: number,
     clock: Clock,
-    holders: Iterable<MemoryHolder>,
+    sessions: Iterable<MemoryHolder>,
     onFull: (heldBytes: number) => void,
   ) {
     this.limitBytes = limitBytes;
     this.#clock = clock;
-    this.#holders = holders;
+    this.#sessions = sessions;
     this.#onFull = onFull;
   }
 
   get heldBytes(): number {
     return this.#heldBytes;
+  }
+
+  /** A holder that is no session, such as a request over HTTP, holds memory from now on. */
+  add(holder: MemoryHolder): void {
+    this.#others.add(holder);
+  }
+
+  delete(holder: MemoryHolder): void {
+    this.#others.delete(holder);
   }
 
   /** A share reports that it holds more, or less. */
@@ -48,7 +58,7 @@ export class ClientMemory {
 
   /** Every other client holds less than `bytes`. */
   isMost(share: MemoryShare, bytes: number): boolean {
-    for (const { memory } of this.#holders) {
+    for (const { memory } of this.#holders()) {
       if (memory !== share && memory.heldBytes >= bytes) return false;
     }
     return true;
@@ -68,9 +78,14 @@ export class ClientMemory {
     });
   }
 
+  *#holders(): Generator<MemoryHolder> {
+    yield* this.#sessions;
+    yield* this.#others;
+  }
+
   #holderOfMost(): MemoryHolder | undefined {
     let most: MemoryHolder | undefined;
-    for (const holder of this.#holders) {
+    for (const holder of this.#holders()) {
       if (holder.memory.heldBytes > (most?.memory.heldBytes ?? 0)) most = holder;
     }
     return most;

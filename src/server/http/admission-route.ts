@@ -25,7 +25,7 @@ export function admissionRoute(invitations: Invitations, audit: Audit): Route {
       if (!isEncrypted(socket)) {
         throw new HttpError(403, 'TLS_NEEDED', 'tokens are accepted over TLS only');
       }
-      const acceptance = parseAcceptance(await exchange.body());
+      const acceptance = parseAcceptance(await exchange.shortText());
       const who = { name: SERVER_NAME, proof: 'token', client: socket.remoteAddress };
       try {
         exchange.json(await invitations.accept(acceptance));
@@ -40,9 +40,9 @@ export function admissionRoute(invitations: Invitations, audit: Audit): Route {
 }
 
 /** @throws HttpError */
-function parseAcceptance(body: Buffer): Acceptance {
+function parseAcceptance(body: string): Acceptance {
   try {
-    const { hosts, id, publicKey, secret }: AdmissionRequest = JSON.parse(body.toString());
+    const { hosts, id, publicKey, secret }: AdmissionRequest = JSON.parse(body);
     const { asymmetricKeyDetails: key } = createPublicKey(publicKey);
     if (key?.namedCurve === 'prime256v1' && hosts.length <= MAX_HOSTS && hosts.every(isHostName)) {
       const [idBytes, secretBytes] = [

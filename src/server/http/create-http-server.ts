@@ -16,7 +16,8 @@ export function createHttpServer({ server, address }: HttpOptions): HttpServer {
   const endpoint = parseAddress(address);
   return new HttpServer({
     routes: routeTable(server),
-    bodies: { longest: config.maxMessageSize, together: config.maxClientMemory },
+    maxBodyBytes: config.maxMessageSize,
+    memory: server.gateway.shared.clientMemory,
     ownName: endpoint !== undefined && 'host' in endpoint ? endpoint.host : undefined,
     login: new HttpLogin(server.access),
     logger,

@@ -1,10 +1,19 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type Text, writeText } from '../../formats/long-text.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
-import type { BodyReader } from './body-reader.ts';
+import { inUtf8 } from './body/charset.ts';
+import { parseJson } from './body/json.ts';
+import { readBody } from './body/read-body.ts';
+import type { HeldMemory } from './held-memory.ts';
 import type { Names } from './route.ts';
+import { untilRead } from './sessions/until-read.ts';
+import { giveWay } from './time-slice.ts';
 import { endTogether } from './together.ts';
 
 const noParameters = new URLSearchParams();
+
+/** The longest body of a request that has no SQL. Some of these requests need no login. */
+const shortBody = { bytes: 64 * 1024, setting: 'this route' };
 
 /** One request and its answer, as handlers of routes use them. */
 export class Exchange {
@@ -14,18 +23,21 @@ export class Exchange {
   readonly names: Names;
   /** Who the client is. */
   readonly identity: Identity;
-  readonly #bodies: BodyReader;
+  /** Counts the body, what is made from it, and the answer. It is freed when the handler has ended. */
+  readonly memory: HeldMemory;
+  readonly #maxBodyBytes: number;
   #query: URLSearchParams | undefined;
 
   constructor(
-    parts: Pick<Exchange, 'identity' | 'names' | 'request' | 'response'>,
-    bodies: BodyReader,
+    parts: Pick<Exchange, 'identity' | 'memory' | 'names' | 'request' | 'response'>,
+    maxBodyBytes: number,
   ) {
     this.request = parts.request;
     this.response = parts.response;
     this.names = parts.names;
     this.identity = parts.identity;
-    this.#bodies = bodies;
+    this.memory = parts.memory;
+    this.#maxBodyBytes = maxBodyBytes;
   }
 
   /** The parameters behind the question mark of the URL. */
@@ -37,9 +49,22 @@ export class Exchange {
     return this.#query;
   }
 
-  /** The whole body of the request. @throws HttpError when it is too large, or when the client has left */
-  body(): Promise<Buffer> {
-    return this.#bodies.read(this.request);
+  /** The whole body of the request: see `inUtf8`. @throws HttpError when it is too large, or when the client has left */
+  async body(
+    limit = { bytes: this.#maxBodyBytes, setting: '--max-message-size' },
+  ): Promise<Buffer> {
+    const { memory, request } = this;
+    return inUtf8(await readBody(request, limit, memory), request.headers, memory);
+  }
+
+  /** A body without SQL, as text. @throws HttpError */
+  async shortText(): Promise<string> {
+    return String(await this.body(shortBody));
+  }
+
+  /** A body without SQL, as the value of its JSON. @throws HttpError */
+  async shortJson(): Promise<unknown> {
+    return parseJson(await this.body(shortBody), this.memory);
   }
 
   /** Answers with a value as JSON. Integers that do not fit into a number become texts. */
@@ -57,5 +82,21 @@ export class Exchange {
     const length = Buffer.byteLength(body);
     response.writeHead(status, { 'content-type': type, 'content-length': length });
     endTogether(response, body, length === body.length ? 'latin1' : 'utf8');
+  }
+
+  /** Answers with a text of any length. A long one leaves as fast as the client reads it: wait for the promise. */
+  sendText(text: Text, type: string): Promise<void> | void {
+    return typeof text === 'string' ? this.send(text, type) : this.#sendPieces(text, type);
+  }
+
+  async #sendPieces(pieces: Text, type: string): Promise<void> {
+    const { response } = this;
+    response.writeHead(200, { 'content-type': type });
+    const write = async (piece: string): Promise<void> => {
+      if (!response.write(piece)) await untilRead(response);
+      await giveWay(piece.length);
+    };
+    await writeText({ write }, pieces);
+    response.end();
   }
 }

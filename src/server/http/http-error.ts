@@ -19,3 +19,8 @@ export class HttpError extends Error {
     this.details = details;
   }
 }
+
+/** The request does not have the form that its route needs. */
+export function malformed(message: string): HttpError {
+  return new HttpError(400, 'MALFORMED', message);
+}

@@ -1,9 +1,10 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Logger } from '../../base/logger.ts';
+import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
 import { type ClientOrigin, originOf } from '../clients/client-origin.ts';
-import { type BodyLimits, BodyReader } from './body-reader.ts';
 import { Exchange } from './exchange.ts';
+import { HeldMemory } from './held-memory.ts';
 import { HttpError } from './http-error.ts';
 import type { HttpLogin } from './login.ts';
 import { isEncrypted, isFromHere, refuseForeignPages } from './origin.ts';
@@ -13,7 +14,8 @@ import { SafeResponse } from './safe-response.ts';
 /** What the HTTP server works with. */
 export interface HttpServerParts {
   readonly routes: readonly Route[];
-  readonly bodies: BodyLimits;
+  readonly maxBodyBytes: number;
+  readonly memory: ClientMemory;
   /** The host in the address of this server. */
   readonly ownName: string | undefined;
   readonly login: HttpLogin;
@@ -26,6 +28,8 @@ const KEEP_ALIVE_MS = 60_000;
 const ARRIVAL_MS = { head: 90_000, body: 300_000 } as const;
 /** How often connections are checked for these times. */
 const CHECK_MS = 10_000;
+/** A request may take this much memory without counting, as its connection does. */
+const UNCOUNTED_BYTES = 8 * 1024;
 /** How often `finishRequests` looks whether all requests are answered. */
 const POLL_MS = 10;
 
@@ -34,7 +38,6 @@ export class HttpServer {
   readonly #parts: HttpServerParts;
   readonly #server: Server;
   readonly #router: Router;
-  readonly #bodies: BodyReader;
   /** When the last answer ended, or the connection began. With a request: when its head arrived. */
   readonly #connections = new Map<
     Socket,
@@ -46,7 +49,6 @@ export class HttpServer {
   constructor(parts: HttpServerParts) {
     this.#parts = parts;
     this.#router = new Router(parts.routes);
-    this.#bodies = new BodyReader(parts.bodies);
     this.#server = createServer({
       keepAliveTimeout: KEEP_ALIVE_MS,
       ServerResponse: SafeResponse,
@@ -81,15 +83,20 @@ export class HttpServer {
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     this.#track(request, response);
+    const memory = new HeldMemory(this.#parts.memory, UNCOUNTED_BYTES);
     try {
       refuseForeignPages(request, this.#parts.ownName);
       const { route, names } = this.#find(request);
       refuseStrangers(request.socket, route);
       const origin = this.#connections.get(request.socket)?.origin ?? originOf(request.socket);
       const identity = await this.#parts.login.identify(request, route, origin);
-      await route.handle(new Exchange({ request, response, names, identity }, this.#bodies));
+      await route.handle(
+        new Exchange({ request, response, names, identity, memory }, this.#parts.maxBodyBytes),
+      );
     } catch (error) {
       this.#fail(request, response, error);
+    } finally {
+      memory.free();
     }
   }
 

@@ -5,6 +5,7 @@ import { type Request, requests } from '../../protocol/requests.ts';
 import { decodeResponse } from '../../protocol/responses.ts';
 import { clientRoleNumber } from '../../protocol/roles.ts';
 import { Writer } from '../../protocol/words.ts';
+import { shown } from './body/values.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
 import type { Route } from './route.ts';
@@ -35,7 +36,10 @@ export function memberRoutes(findLeader: FindLeader): readonly Route[] {
   return [
     change('POST', '/api/members', async (exchange) => {
       const { id, address } = await fieldsOf(exchange);
-      return { kind: 'add', id: idOf(id), address: String(address) };
+      if (typeof address !== 'string' || address.includes('\0')) {
+        throw badInput('the address must be a text like 10.0.0.4:9001');
+      }
+      return { kind: 'add', id: idOf(id), address };
     }),
     change('DELETE', '/api/members/:id', ({ names }) => ({ kind: 'remove', id: idOf(names.id) })),
     change('POST', '/api/members/:id/lead', ({ names }) => ({
@@ -56,16 +60,13 @@ export function memberRoutes(findLeader: FindLeader): readonly Route[] {
 }
 
 async function fieldsOf(exchange: Exchange): Promise<Record<string, unknown>> {
-  try {
-    return Object(JSON.parse(String(await exchange.body())));
-  } catch (error) {
-    if (error instanceof SyntaxError) throw badInput('the body must be JSON');
-    throw error;
-  }
+  return Object(await exchange.shortJson());
 }
 
-function idOf(text: unknown): bigint {
-  if (/^\d{1,20}$/.test(String(text))) return BigInt(String(text));
+/** @param id a text, or a number of JSON with all its digits */
+function idOf(id: unknown): bigint {
+  const text = shown(id);
+  if (/^\d{1,20}$/.test(text) && BigInt(text) < 1n << 64n) return BigInt(text);
   throw badInput(`"${text}" is not the id of a server`);
 }
 

@@ -103,7 +103,7 @@ export function operationsRoutes(operations: Operations): readonly Route[] {
       needs: 'admin',
       handle: async (exchange) => {
         const { name = '' } = exchange.names;
-        const value = String(await exchange.body());
+        const value = await exchange.shortText();
         const { problem } = await operations.change(name, value, exchange.identity.name);
         if (problem !== undefined) throw new HttpError(400, 'BAD_SETTING', problem);
         exchange.json({});

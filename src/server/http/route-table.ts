@@ -45,6 +45,7 @@ export function routeTable(server: ServerView): readonly Route[] {
       waitMs: LEADER_WAIT_MS,
     }),
     follower: new FollowerSessions(gateway),
+    maxStatementBytes: config.maxStatementSize,
   };
   return [
     ...operationsRoutes(server.operations),

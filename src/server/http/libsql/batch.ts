@@ -1,9 +1,16 @@
+import type { HeldMemory } from '../held-memory.ts';
+import { memoryOf } from '../sessions/bound-statement.ts';
 import type { ClientSession } from '../sessions/client-session.ts';
 import { TransactionLost } from '../sessions/outcomes.ts';
 import { runSteps } from '../sessions/run-steps.ts';
+import { giveWay, STEP_WORK, UNKNOWN_WORK, type Work } from '../time-slice.ts';
 import { type Condition, conditionFrom, type StepOutcome } from './condition.ts';
 import { fieldsOf, listOf } from './input.ts';
-import { type Statement, type StoredTexts, statementFrom } from './statement.ts';
+import { type Statement, statementFrom } from './statement.ts';
+import type { StoredTexts } from './stored-texts.ts';
+
+/** The memory of one part of a condition. */
+const PART_BYTES = 100;
 
 /** One statement of a batch, and when it runs. */
 export interface Step {
@@ -21,12 +28,17 @@ export interface StepRunner {
 }
 
 /** Reads a whole batch, so that no mistake in it shows after a step has committed. @throws HttpError */
-export function stepsFrom(input: unknown, stored: StoredTexts): Step[] {
-  const { steps } = fieldsOf(input, 'a batch');
-  return listOf(steps, 'steps').map((step) => {
-    const { condition, stmt } = fieldsOf(step, 'a step');
-    return { condition: conditionFrom(condition), statement: statementFrom(stmt, stored) };
-  });
+export function* stepsFrom(input: unknown, stored: StoredTexts, memory: HeldMemory): Work<Step[]> {
+  const steps: Step[] = [];
+  for (const step of listOf(fieldsOf(input, 'a batch').steps, 'steps')) {
+    const fields = fieldsOf(step, 'a step');
+    const { condition, parts } = conditionFrom(fields.condition);
+    const statement = yield* statementFrom(fields.stmt, stored);
+    memory.take(memoryOf(statement) + parts * PART_BYTES);
+    steps.push({ condition, statement });
+    yield parts * STEP_WORK;
+  }
+  return steps;
 }
 
 /** Runs the steps whose conditions hold. @throws TransactionLost when nothing of the batch is committed */
@@ -62,6 +74,9 @@ export async function runBatch(
     if (!(error instanceof TransactionLost) || session.commits === commits) throw error;
     // The client has to hear which steps are committed.
     fail(outcomes.length - 1, error);
-    for (let i = outcomes.length; i < steps.length; i++) if (isDue(i)) fail(i, error);
+    for (let i = outcomes.length; i < steps.length; i++) {
+      if (isDue(i)) fail(i, error);
+      await giveWay(UNKNOWN_WORK);
+    }
   }
 }

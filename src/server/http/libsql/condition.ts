@@ -1,4 +1,6 @@
-import { fieldsOf, listOf, malformed } from './input.ts';
+import { shown } from '../body/values.ts';
+import { malformed } from '../http-error.ts';
+import { fieldsOf, listOf } from './input.ts';
 
 export type StepOutcome = 'ok' | 'error' | 'skipped';
 
@@ -13,22 +15,26 @@ export type Condition = (progress: Progress) => boolean;
 
 const always: Condition = () => true;
 
-/** The condition of a step, which may be missing. @throws HttpError */
-export function conditionFrom(input: unknown): Condition {
-  return input === undefined || input === null ? always : nestedFrom(input, 1);
+/** The parts of one condition. Clients write two or three. `jsonLimits` bounds how deep they are nested. */
+const MAX_PARTS = 10_000;
+
+/** The condition of a step, which may be missing, and the number of its parts. @throws HttpError */
+export function conditionFrom(input: unknown): { condition: Condition; parts: number } {
+  const counted = { condition: always, parts: 0 };
+  if (input !== undefined && input !== null) counted.condition = nestedFrom(input, counted);
+  return counted;
 }
 
-/** Clients nest two or three. Many thousands would exhaust the stack. */
-const MAX_DEPTH = 1000;
-
-function nestedFrom(input: unknown, depth: number): Condition {
-  if (depth > MAX_DEPTH) throw malformed(`conditions are nested more than ${MAX_DEPTH} deep`);
+function nestedFrom(input: unknown, counted: { parts: number }): Condition {
+  if (++counted.parts > MAX_PARTS) throw malformed(`a condition has more than ${MAX_PARTS} parts`);
   const { cond, conds, step, type } = fieldsOf(input, 'a condition');
-  const inner = (one: unknown): Condition => nestedFrom(one, depth + 1);
+  const inner = (one: unknown): Condition => nestedFrom(one, counted);
   switch (type) {
     case 'ok':
-    case 'error':
-      return ({ outcomes }) => outcomes[Number(step)] === type;
+    case 'error': {
+      const index = typeof step === 'number' ? step : Number(shown(step));
+      return ({ outcomes }) => outcomes[index] === type;
+    }
     case 'not': {
       const holds = inner(cond);
       return (progress) => !holds(progress);
@@ -44,5 +50,5 @@ function nestedFrom(input: unknown, depth: number): Condition {
     case 'is_autocommit':
       return ({ inTransaction }) => !inTransaction;
   }
-  throw malformed(`there is no condition of the type ${String(type)}`);
+  throw malformed(`there is no condition of the type ${shown(type)}`);
 }

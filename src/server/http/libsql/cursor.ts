@@ -1,12 +1,14 @@
 import type { ServerResponse } from 'node:http';
 import { onlyReads } from '../../../base/sql-kinds.ts';
-import { answerTooLarge } from '../sessions/answer-size.ts';
+import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
+import { type AnswerSize, answerTooLarge } from '../sessions/answer-size.ts';
 import { runBound } from '../sessions/bound-statement.ts';
 import type { ClientSession } from '../sessions/client-session.ts';
 import { mayWrite } from '../sessions/statement-effects.ts';
 import { toldError } from '../sessions/told-error.ts';
 import { untilRead } from '../sessions/until-read.ts';
 import type { Rows, RowsReader } from '../sessions/wire-session.ts';
+import { giveWay } from '../time-slice.ts';
 import { runBatch, type Step, type StepRunner } from './batch.ts';
 import { columnsText, countsText, rowText } from './result.ts';
 import type { Statement } from './statement.ts';
@@ -21,6 +23,7 @@ export interface CursorOptions {
   readonly extendedCodes: boolean;
   /** So many bytes may wait in memory for a client that goes on with its stream before it has read them. */
   readonly maxAnswerBytes: number;
+  readonly size: AnswerSize;
 }
 
 /**
@@ -33,8 +36,9 @@ export class CursorLines implements StepRunner {
   readonly #options: CursorOptions;
   /** The first line, which names the baton of the stream. */
   readonly #head: string;
-  #lines: string[] = [];
-  /** How many lines there were when each step began. */
+  /** Lines, and pieces of long ones. */
+  #pieces: string[] = [];
+  /** How many pieces there were when each step began. */
   readonly #starts: number[] = [];
   #heldBytes = 0;
   #isSent = false;
@@ -72,17 +76,21 @@ export class CursorLines implements StepRunner {
 
   async run(step: number, statement: Statement): Promise<void> {
     if (this.#isDropped && onlyReads(statement.sql)) return;
+    if (this.#heldBytes > HELD_BYTES) await this.#write('');
+    const { size } = this.#options;
+    size.begin(statement.sql);
     this.#sql = statement.sql;
     this.#hadTransaction = this.#session.inTransaction;
     this.#begin(step);
-    const start = this.#lines.length;
+    const start = this.#pieces.length;
     let hasBegun = false;
     const reader: RowsReader = {
       take: (rows) => {
-        if (!hasBegun)
-          this.#add(`{"type":"step_begin","step":${step},"cols":${columnsText(rows)}}`);
+        const opening = `{"type":"step_begin","step":${step},"cols":`;
+        const head = hasBegun ? '' : enclosed(opening, columnsText(rows), '}\n');
         hasBegun = true;
-        return statement.wantsRows ? this.#addRows(rows) : undefined;
+        const wanted = statement.wantsRows ? rows.rows : [];
+        return size.whileSending(rows, () => this.#addRows(head, wanted));
       },
       restart: () => {
         hasBegun = false;
@@ -102,7 +110,7 @@ export class CursorLines implements StepRunner {
   }
 
   rewind(step: number): boolean {
-    const start = this.#starts[step] ?? this.#lines.length;
+    const start = this.#starts[step] ?? this.#pieces.length;
     this.#starts.length = Math.min(step, this.#starts.length);
     return this.#forgetFrom(start);
   }
@@ -126,37 +134,46 @@ export class CursorLines implements StepRunner {
 
   /** Steps that were skipped have no lines. */
   #begin(step: number): void {
-    for (let i = this.#starts.length; i <= step; i++) this.#starts[i] = this.#lines.length;
+    for (let i = this.#starts.length; i <= step; i++) this.#starts[i] = this.#pieces.length;
   }
 
-  async #addRows({ rows }: Rows): Promise<void> {
+  async #addRows(head: Text, rows: Rows['rows']): Promise<void> {
     if (this.#isDropped) return;
     const { maxAnswerBytes } = this.#options;
     const { signal } = this.#hurried;
     const isFull = signal.aborted && this.#response.writableLength > maxAnswerBytes;
     if (isFull && !mayWrite(this.#sql)) throw answerTooLarge(maxAnswerBytes);
-    for (const row of rows) this.#add(`{"type":"row","row":${rowText(row)}}`);
-    if (this.#heldBytes > HELD_BYTES && !this.#send()) await untilRead(this.#response, signal);
+    const lines = rows.map((row) => enclosed('{"type":"row","row":', rowText(row), '}\n'));
+    await writeText({ write: (piece) => this.#write(piece) }, joined([head, ...lines], ''));
+  }
+
+  async #write(piece: string): Promise<void> {
+    this.#pieces.push(piece);
+    this.#heldBytes += piece.length;
+    if (this.#heldBytes > HELD_BYTES && !this.#send()) {
+      await untilRead(this.#response, this.#hurried.signal);
+    }
+    await giveWay(piece.length);
   }
 
   #add(line: string): void {
-    this.#lines.push(line);
+    this.#pieces.push(`${line}\n`);
     this.#heldBytes += line.length;
   }
 
   #forgetFrom(start: number): boolean {
     if (this.#isSent) return false;
-    this.#lines.length = start;
+    this.#pieces.length = start;
     return true;
   }
 
   /** False: the client reads too slowly, and `drain` follows. */
   #send(): boolean {
-    const lines = this.#isSent ? this.#lines : [this.#head, ...this.#lines];
-    if (lines.length === 0) return true;
-    this.#lines = [];
+    const text = (this.#isSent ? '' : `${this.#head}\n`) + this.#pieces.join('');
+    if (text === '') return true;
+    this.#pieces = [];
     this.#heldBytes = 0;
     this.#isSent = true;
-    return this.#response.write(`${lines.join('\n')}\n`);
+    return this.#response.write(text);
   }
 }

@@ -1,32 +1,24 @@
-import { HttpError } from '../http-error.ts';
+import { NumberLiteral } from '../body/json-parser.ts';
+import { HttpError, malformed } from '../http-error.ts';
 
 /** A JSON object that a client has sent. */
 export type Fields = { readonly [field: string]: unknown };
 
-/** The request is no message of the protocol. */
-export function malformed(message: string): HttpError {
-  return new HttpError(400, 'MALFORMED', message);
-}
-
-/** @throws HttpError */
-export function parseBody(body: Buffer): Fields {
-  try {
-    return fieldsOf(JSON.parse(body.toString()), 'the body');
-  } catch (error) {
-    throw error instanceof HttpError ? error : malformed('the body is no JSON');
-  }
-}
+/** The most requests of a pipeline, and steps of a batch. docs/http.md states the limit. */
+const MAX_ITEMS = 1_000_000;
 
 /** @throws HttpError */
 export function fieldsOf(value: unknown, what: string): Fields {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Fields;
+  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
+  if (isObject && !(value instanceof NumberLiteral)) return value as Fields;
   throw malformed(`${what} must be an object`);
 }
 
 /** @throws HttpError */
 export function listOf(value: unknown, what: string): readonly unknown[] {
-  if (Array.isArray(value)) return value;
-  throw malformed(`${what} must be an array`);
+  if (!Array.isArray(value)) throw malformed(`${what} must be an array`);
+  if (value.length <= MAX_ITEMS) return value;
+  throw new HttpError(413, 'REQUEST_TOO_LARGE', `${what} has more than ${MAX_ITEMS} items`);
 }
 
 /** @throws HttpError */

@@ -1,5 +1,7 @@
 import type { Dial } from '../../../../packages/client/src/socket.ts';
+import { enclosed, joined } from '../../../formats/long-text.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
+import { parseJson } from '../body/json.ts';
 import type { Exchange } from '../exchange.ts';
 import type { Route } from '../route.ts';
 import { acceptedBy, tellSeen } from '../sessions/accepted-age.ts';
@@ -7,12 +9,13 @@ import { AnswerSize } from '../sessions/answer-size.ts';
 import type { Sessions } from '../sessions/client-session.ts';
 import type { Opening } from '../sessions/idle-sessions.ts';
 import { whileConnected } from '../sessions/while-connected.ts';
-import { type Step, stepsFrom } from './batch.ts';
+import { inSlices } from '../time-slice.ts';
+import { stepsFrom } from './batch.ts';
 import { CursorLines } from './cursor.ts';
-import { type Fields, listOf, parseBody } from './input.ts';
+import { type Fields, fieldsOf, listOf } from './input.ts';
 import { runPipeline, type Stream } from './pipeline.ts';
 import { ownerOf, passOn } from './stream-owner.ts';
-import { Streams } from './streams.ts';
+import { closeStream, Streams } from './streams.ts';
 
 /**
  * The database of URLs that name none. Some clients leave out the last part of a URL that does not end with a slash, so this may
@@ -39,7 +42,8 @@ export interface LibsqlParts {
  * URL of a database is `/NAME`, or `/db/NAME`, which works for every name.
  */
 export function libsqlRoutes(parts: LibsqlParts): readonly Route[] {
-  const streams = new Streams(parts.sessions, parts.gateway.shared.server.id);
+  const { clientMemory, server } = parts.gateway.shared;
+  const streams = new Streams(parts.sessions, server.id, clientMemory);
   const pipeline = (exchange: Exchange): Promise<void> => answerPipeline(exchange, streams, parts);
   const cursor = (exchange: Exchange): Promise<void> => answerCursor(exchange, streams, parts);
   const spoken = (exchange: Exchange): void => exchange.send('', 'text/plain');
@@ -55,9 +59,12 @@ export function libsqlRoutes(parts: LibsqlParts): readonly Route[] {
 /** The body of a request. Undefined: its stream is on another server, which has answered. */
 async function ownBody(exchange: Exchange, parts: LibsqlParts): Promise<Fields | undefined> {
   const bytes = await exchange.body();
-  const body = parseBody(bytes);
+  const body = fieldsOf(await parseJson(bytes, exchange.memory), 'the body');
   const owner = ownerOf(body.baton, parts.gateway);
-  if (owner === undefined) return body;
+  if (owner === undefined) {
+    exchange.memory.free(bytes.length);
+    return body;
+  }
   await passOn(exchange, bytes, owner, parts.dial);
   return undefined;
 }
@@ -77,16 +84,15 @@ async function answerPipeline(
   if (returned !== undefined) await returned;
   const stream = streams.take(opening, body.baton);
   stream.session.beginRequest(accepted);
-  const size = new AnswerSize(maxAnswerBytes);
-  const results = await whileConnected(exchange.response, stream.session, () =>
-    runPipeline(stream, requests, { size, extendedCodes }),
-  );
+  const { memory } = exchange;
+  const size = new AnswerSize(maxAnswerBytes, memory);
+  const results = await whileConnected(exchange, stream.session, () =>
+    runPipeline(stream, requests, { size, memory, extendedCodes }),
+  ).catch(closing(stream));
   const baton = JSON.stringify(streams.keep(opening, stream));
   tellSeen(exchange.response, stream.session);
-  exchange.send(
-    `{"baton":${baton},"base_url":null,"results":[${results.join(',')}]}`,
-    'application/json',
-  );
+  const head = `{"baton":${baton},"base_url":null,"results":[`;
+  return exchange.sendText(enclosed(head, joined(results, ','), ']}'), 'application/json');
 }
 
 async function answerCursor(
@@ -95,7 +101,7 @@ async function answerCursor(
   parts: LibsqlParts,
 ): Promise<void> {
   const { extendedCodes, maxAnswerBytes, onNameless } = parts;
-  const { response } = exchange;
+  const { memory, response } = exchange;
   const opening = openingOf(exchange, onNameless);
   const body = await ownBody(exchange, parts);
   if (body === undefined) return;
@@ -104,11 +110,13 @@ async function answerCursor(
   await streams.untilReturned(opening, given);
   const stream = streams.take(opening, given);
   const { session } = stream;
-  const steps = stepsOrClose(batch, stream);
+  const steps = await inSlices(stepsFrom(batch, stream.texts, memory)).catch(closing(stream));
   session.beginRequest(accepted);
   const baton = streams.newBaton();
   response.setHeader('content-type', 'application/json');
-  const lines = new CursorLines(response, session, { baton, extendedCodes, maxAnswerBytes });
+  const size = new AnswerSize(maxAnswerBytes, memory);
+  const lines = new CursorLines(response, session, { baton, extendedCodes, maxAnswerBytes, size });
+  memory.onEviction = () => response.destroy();
   const running = lines.runAll(steps).finally(() => streams.keep(opening, stream, baton));
   streams.lend(baton, { opening, hurry: () => lines.hurry(), ended: running.catch(() => {}) });
   await running;
@@ -116,14 +124,12 @@ async function answerCursor(
   lines.end();
 }
 
-/** After an error of the whole request the client has no baton any more. @throws HttpError */
-function stepsOrClose(batch: unknown, stream: Stream): Step[] {
-  try {
-    return stepsFrom(batch, stream.texts);
-  } catch (error) {
-    stream.session.close();
+/** After an error of the whole request the client has no baton any more. */
+function closing(stream: Stream): (error: unknown) => never {
+  return (error) => {
+    closeStream(stream);
     throw error;
-  }
+  };
 }
 
 function openingOf({ identity, names }: Exchange, onNameless: () => void): Opening {

@@ -1,14 +1,20 @@
+import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
+import { shown, sqlText } from '../body/values.ts';
+import type { HeldMemory } from '../held-memory.ts';
+import { malformed } from '../http-error.ts';
 import type { AnswerSize } from '../sessions/answer-size.ts';
-import { runBound } from '../sessions/bound-statement.ts';
+import { memoryOf, runBound } from '../sessions/bound-statement.ts';
 import type { ClientSession } from '../sessions/client-session.ts';
 import { TransactionLost } from '../sessions/outcomes.ts';
 import { runScript } from '../sessions/run-script.ts';
 import { runSteps } from '../sessions/run-steps.ts';
 import { toldError } from '../sessions/told-error.ts';
+import { inSlices, type Work } from '../time-slice.ts';
 import { runBatch, type StepRunner, stepsFrom } from './batch.ts';
-import { type Fields, fieldsOf, malformed, textOf } from './input.ts';
+import { type Fields, fieldsOf, textOf } from './input.ts';
 import { ResultText } from './result.ts';
-import { type Statement, type StoredTexts, sqlFrom, statementFrom } from './statement.ts';
+import { type Statement, sqlFrom, statementFrom } from './statement.ts';
+import type { StoredTexts } from './stored-texts.ts';
 
 /** A session that a client of libSQL uses for one or more HTTP requests. */
 export interface Stream {
@@ -21,25 +27,29 @@ export interface Stream {
 /** How the requests of a pipeline are answered. */
 export interface PipelineOptions {
   readonly size: AnswerSize;
+  readonly memory: HeldMemory;
   /** See `toldError`. */
   readonly extendedCodes: boolean;
 }
+
+/** The memory of a result beside its rows. */
+const RESULT_BYTES = 200;
 
 /** Carries out the requests of a pipeline. Returns the results as JSON: an error of one request is its result. */
 export async function runPipeline(
   stream: Stream,
   requests: readonly unknown[],
   options: PipelineOptions,
-): Promise<string[]> {
-  const results: string[] = [];
-  const told = (error: unknown): string =>
-    `{"type":"error","error":${JSON.stringify(toldError(error, options.extendedCodes))}}`;
+): Promise<Text[]> {
+  const results: Text[] = [];
+  const told = (error: unknown): string => `{"type":"error","error":${errorText(error, options)}}`;
   const actions: Action[] = [];
   const run = async (i: number): Promise<void> => {
     try {
-      actions[i] ??= actionOf(requests[i], stream, options);
+      options.size.keep(RESULT_BYTES);
+      actions[i] ??= await inSlices(actionOf(requests[i], stream, options));
       const response = await actions[i]();
-      results[i] = `{"type":"ok","response":${response}}`;
+      results[i] = enclosed('{"type":"ok","response":', response, '}');
     } catch (error) {
       if (error instanceof TransactionLost) throw error;
       results[i] = told(error);
@@ -61,45 +71,56 @@ export async function runPipeline(
 }
 
 /** Carries out one request, and returns the response as JSON. It may run again on the next leader. */
-type Action = () => Promise<string> | string;
+type Action = () => Promise<Text> | Text;
 
 /** Reads a request. The stored texts change here and only once, so an action that runs again has the SQL that it had. */
-function actionOf(input: unknown, stream: Stream, options: PipelineOptions): Action {
+function* actionOf(input: unknown, stream: Stream, options: PipelineOptions): Work<Action> {
   try {
     if (stream.closed) throw malformed('the stream is closed');
-    return validActionOf(fieldsOf(input, 'a request'), stream, options);
+    return yield* validActionOf(fieldsOf(input, 'a request'), stream, options);
   } catch (error) {
     return () => Promise.reject(error);
   }
 }
 
 /** @throws HttpError */
-function validActionOf(request: Fields, stream: Stream, options: PipelineOptions): Action {
+function* validActionOf(request: Fields, stream: Stream, options: PipelineOptions): Work<Action> {
   const { session, texts } = stream;
+  const { memory, size } = options;
   switch (request.type) {
     case 'execute': {
-      const statement = statementFrom(request.stmt, texts);
+      const statement = yield* statementFrom(request.stmt, texts);
+      size.keep(memoryOf(statement));
       return async () =>
-        `{"type":"execute","result":${await resultOf(session, statement, options)}}`;
+        enclosed('{"type":"execute","result":', await resultOf(session, statement, options), '}');
     }
     case 'batch': {
-      const steps = stepsFrom(request.batch, texts);
+      const steps = yield* stepsFrom(request.batch, texts, memory);
       return async () => {
-        const runner = new BatchResult(session, options);
+        const runner = new BatchResult(session, options, steps.length);
         await runBatch(session, steps, runner);
-        return `{"type":"batch","result":${runner.text(steps.length)}}`;
+        return enclosed('{"type":"batch","result":', runner.text(), '}');
       };
     }
     case 'sequence': {
       const sql = sqlFrom(request, texts);
-      return () => runScript(session, sql).then(() => '{"type":"sequence"}');
+      return async () => {
+        size.begin('');
+        await runScript(session, sql, memory);
+        return '{"type":"sequence"}';
+      };
     }
     case 'describe': {
       const sql = sqlFrom(request, texts);
-      return async () => `{"type":"describe","result":${await described(session, sql)}}`;
+      return async () => {
+        size.begin('');
+        const result = await described(session, sql);
+        size.keep(result.length);
+        return `{"type":"describe","result":${result}}`;
+      };
     }
     case 'store_sql':
-      texts.set(request.sql_id, textOf(request.sql, 'sql'));
+      texts.set(request.sql_id, sqlText(textOf(request.sql, 'sql')));
       return () => '{"type":"store_sql"}';
     case 'close_sql':
       texts.delete(request.sql_id);
@@ -111,7 +132,7 @@ function validActionOf(request: Fields, stream: Stream, options: PipelineOptions
       session.close();
       return () => '{"type":"close"}';
     default:
-      throw malformed(`there is no request of the type ${String(request.type)}`);
+      throw malformed(`there is no request of the type ${shown(request.type)}`);
   }
 }
 
@@ -119,10 +140,16 @@ async function resultOf(
   session: ClientSession,
   statement: Statement,
   { size }: PipelineOptions,
-): Promise<string> {
+): Promise<Text> {
   size.begin(statement.sql);
   const result = new ResultText(size, statement.wantsRows);
   return result.end(await runBound(session, statement, result));
+}
+
+function errorText(error: unknown, { extendedCodes, size }: PipelineOptions): string {
+  const text = JSON.stringify(toldError(error, extendedCodes));
+  size.keep(text.length);
+  return text;
 }
 
 async function described(session: ClientSession, sql: string): Promise<string> {
@@ -140,31 +167,34 @@ class BatchResult implements StepRunner {
   readonly #session: ClientSession;
   readonly #options: PipelineOptions;
   /** A step that did not run has neither a result nor an error. */
-  readonly #steps: { result?: string; error?: string }[] = [];
+  readonly #results: Text[];
+  readonly #errors: string[];
 
-  constructor(session: ClientSession, options: PipelineOptions) {
+  constructor(session: ClientSession, options: PipelineOptions, count: number) {
     this.#session = session;
     this.#options = options;
+    this.#results = new Array(count).fill('null');
+    this.#errors = new Array(count).fill('null');
   }
 
   async run(step: number, statement: Statement): Promise<void> {
-    this.#steps[step] = { result: await resultOf(this.#session, statement, this.#options) };
+    this.#options.size.keep(RESULT_BYTES);
+    this.#results[step] = await resultOf(this.#session, statement, this.#options);
   }
 
   failed(step: number, error: unknown): void {
-    const told = toldError(error, this.#options.extendedCodes);
-    this.#steps[step] = { error: JSON.stringify(told) };
+    this.#errors[step] = errorText(error, this.#options);
   }
 
   rewind(step: number): boolean {
-    this.#steps.length = Math.min(step, this.#steps.length);
+    this.#results.fill('null', step);
+    this.#errors.fill('null', step);
     return true;
   }
 
-  /** The result of a batch with so many steps, as JSON. */
-  text(count: number): string {
-    const each = (of: 'result' | 'error'): string =>
-      Array.from({ length: count }, (_, i) => this.#steps[i]?.[of] ?? 'null').join(',');
-    return `{"step_results":[${each('result')}],"step_errors":[${each('error')}]}`;
+  /** The result of the batch, as JSON. */
+  text(): Text {
+    const lists = [joined(this.#results, ','), joined(this.#errors, ',')];
+    return enclosed('{"step_results":[', joined(lists, '],"step_errors":['), ']}');
   }
 }

@@ -1,19 +1,21 @@
+import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import type { AnswerSize } from '../sessions/answer-size.ts';
 import type { Ran, Rows, RowsReader } from '../sessions/wire-session.ts';
-import { valueText } from './values.ts';
+import { giveWay } from '../time-slice.ts';
+import { stringText, valueText } from './values.ts';
 
 /** The columns of a result, as JSON. */
-export function columnsText({ columns }: Rows): string {
+export function columnsText({ columns }: Rows): Text {
   const texts = columns.map(({ name, declaredType }) => {
     const type = declaredType === '' ? 'null' : JSON.stringify(declaredType);
-    return `{"name":${JSON.stringify(name)},"decltype":${type}}`;
+    return enclosed('{"name":', stringText(name), `,"decltype":${type}}`);
   });
-  return `[${texts.join(',')}]`;
+  return enclosed('[', joined(texts, ','), ']');
 }
 
 /** One row, as JSON. */
-export function rowText(row: Rows['rows'][number]): string {
-  return `[${row.map(valueText).join(',')}]`;
+export function rowText(row: Rows['rows'][number]): Text {
+  return enclosed('[', joined(row.map(valueText), ','), ']');
 }
 
 /** What a statement has changed, as fields of a JSON object. */
@@ -26,29 +28,42 @@ export function countsText({ lastInsertId, rowsAffected }: Ran): string {
 export class ResultText implements RowsReader {
   readonly #size: AnswerSize;
   readonly #wantsRows: boolean;
-  #columns = '[]';
-  #rows: string[] = [];
+  /** The result up to its last row. */
+  #pieces: string[] = [];
+  #hasRows = false;
 
   constructor(size: AnswerSize, wantsRows: boolean) {
     this.#size = size;
     this.#wantsRows = wantsRows;
   }
 
-  take(rows: Rows): void {
-    if (this.#rows.length === 0) this.#columns = columnsText(rows);
-    if (!this.#wantsRows || rows.rows.length === 0) return;
-    const text = rows.rows.map(rowText).join(',');
-    this.#size.add(text.length);
-    this.#rows.push(text);
+  take(rows: Rows): Promise<void> | void {
+    const isFirst = this.#pieces.length === 0;
+    const head = isFirst ? enclosed('{"cols":', columnsText(rows), ',"rows":[') : '';
+    const texts = this.#wantsRows ? rows.rows.map(rowText) : [];
+    const comma = this.#hasRows && texts.length > 0 ? ',' : '';
+    this.#hasRows ||= texts.length > 0;
+    const text = joined([head, joined(texts, ',')], comma);
+    if (typeof text === 'string') return this.#add(text);
+    return writeText({ write: async (piece) => this.#add(piece) }, text);
   }
 
   restart(): boolean {
-    this.#rows = [];
+    this.#pieces = [];
+    this.#hasRows = false;
     return true;
   }
 
   /** The result as JSON. */
-  end(ran: Ran): string {
-    return `{"cols":${this.#columns},"rows":[${this.#rows.join(',')}],${countsText(ran)}}`;
+  end(ran: Ran): Text {
+    const begun = this.#pieces.length === 0 ? '{"cols":[],"rows":[' : joined(this.#pieces, '');
+    return enclosed('', begun, `],${countsText(ran)}}`);
+  }
+
+  #add(piece: string): Promise<void> | undefined {
+    // This call also makes one string of the many small ones from which the piece was joined.
+    this.#size.add(Buffer.byteLength(piece));
+    this.#pieces.push(piece);
+    return giveWay(piece.length);
   }
 }

@@ -1,10 +1,10 @@
 import type { Value } from '../../../protocol/values.ts';
-import type { Bound } from '../sessions/bound-statement.ts';
-import { fieldsOf, listOf, malformed, textOf } from './input.ts';
+import { checkValueCount, sqlText } from '../body/values.ts';
+import { type Bound, noNames } from '../sessions/bound-statement.ts';
+import { STEP_WORK, type Work } from '../time-slice.ts';
+import { fieldsOf, listOf, textOf } from './input.ts';
+import type { StoredTexts } from './stored-texts.ts';
 import { valueFrom } from './values.ts';
-
-/** SQL texts that a client has stored, by the number that it has given them. */
-export type StoredTexts = Map<unknown, string>;
 
 /** A statement with its arguments. */
 export interface Statement extends Bound {
@@ -14,24 +14,24 @@ export interface Statement extends Bound {
 /** The text in `sql`, or the stored one that `sql_id` names. @throws HttpError */
 export function sqlFrom(input: unknown, stored: StoredTexts): string {
   const { sql, sql_id: id } = fieldsOf(input, 'a statement');
-  if (typeof sql === 'string') return sql;
-  const text = stored.get(id);
-  if (text === undefined) throw malformed(`there is no stored SQL text with the id ${String(id)}`);
-  return text;
+  return typeof sql === 'string' ? sqlText(sql) : stored.get(id);
 }
 
 /** @throws HttpError */
-export function statementFrom(input: unknown, stored: StoredTexts): Statement {
-  const { args, named_args: namedArgs, want_rows: wantsRows } = fieldsOf(input, 'a statement');
-  const named = new Map<string, Value>();
-  for (const one of listOf(namedArgs ?? [], 'named_args')) {
+export function* statementFrom(input: unknown, stored: StoredTexts): Work<Statement> {
+  const fields = fieldsOf(input, 'a statement');
+  const args = listOf(fields.args ?? [], 'args');
+  const namedArgs = listOf(fields.named_args ?? [], 'named_args');
+  checkValueCount(Math.max(args.length, namedArgs.length));
+  const sql = sqlFrom(input, stored);
+  const values: Value[] = [];
+  for (const one of args) values.push(yield* valueFrom(one));
+  let named: Map<string, Value> | undefined;
+  for (const one of namedArgs) {
     const { name, value } = fieldsOf(one, 'a named argument');
-    named.set(textOf(name, 'the name of an argument'), valueFrom(value));
+    named ??= new Map();
+    named.set(textOf(name, 'the name of an argument'), yield* valueFrom(value));
   }
-  return {
-    sql: sqlFrom(input, stored),
-    values: listOf(args ?? [], 'args').map(valueFrom),
-    named,
-    wantsRows: wantsRows !== false,
-  };
+  yield STEP_WORK + sql.length;
+  return { sql, values, named: named ?? noNames, wantsRows: fields.want_rows !== false };
 }

@@ -16,7 +16,7 @@ const CONNECT_MS = 3000;
  */
 export function ownerOf(baton: unknown, gateway: Gateway): string | undefined {
   const { consensus, server } = gateway.shared;
-  const id = typeof baton === 'string' ? baton.split('.')[0] : undefined;
+  const id = typeof baton === 'string' ? baton.split('.', 1)[0] : undefined;
   if (id === undefined || id === String(server.id)) return undefined;
   const { servers } = consensus.latest.configuration;
   return servers.find((member) => String(member.id) === id)?.address;

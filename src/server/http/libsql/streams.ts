@@ -1,9 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import type { ServerId } from '../../../base/ids.ts';
+import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
 import { HttpError } from '../http-error.ts';
 import { ClientSession, type Sessions } from '../sessions/client-session.ts';
 import type { Opening } from '../sessions/idle-sessions.ts';
 import type { Stream } from './pipeline.ts';
+import { StoredTexts } from './stored-texts.ts';
 
 /** A stream without requests is closed after this time. Its client may be gone: HTTP does not tell. */
 const SILENCE_MS = 10_000;
@@ -30,10 +32,12 @@ export interface OpenCursor {
 export class Streams {
   readonly #sessions: Sessions;
   readonly #serverId: ServerId;
-  readonly #waiting = new Map<string, Waiting>();
+  readonly #memory: ClientMemory;
+  readonly #waiting = new Map<unknown, Waiting>();
   readonly #cursors = new Map<unknown, OpenCursor>();
 
-  constructor(sessions: Sessions, serverId: ServerId) {
+  constructor(sessions: Sessions, serverId: ServerId, memory: ClientMemory) {
+    this.#memory = memory;
     this.#sessions = sessions;
     this.#serverId = serverId;
   }
@@ -56,11 +60,11 @@ export class Streams {
   take(opening: Opening, baton: unknown): Stream {
     if (baton === null || baton === undefined) {
       const session = new ClientSession(this.#sessions, opening);
-      return { session, texts: new Map(), closed: false };
+      return { session, texts: new StoredTexts(this.#memory), closed: false };
     }
-    const waiting = this.#waiting.get(String(baton));
+    const waiting = this.#waiting.get(baton);
     if (waiting === undefined || !isSame(waiting.opening, opening)) throw expired();
-    this.#waiting.delete(String(baton));
+    this.#waiting.delete(baton);
     clearTimeout(waiting.timer);
     return waiting.stream;
   }
@@ -68,13 +72,13 @@ export class Streams {
   /** Keeps a stream for the next request, which must bring the baton. Returns it; null when the stream is closed. */
   keep(opening: Opening, stream: Stream, given?: string): string | null {
     if (stream.closed || stream.session.lost) {
-      stream.session.close();
+      closeStream(stream);
       return null;
     }
     const baton = given ?? this.newBaton();
     const timer = setTimeout(() => {
       this.#waiting.delete(baton);
-      stream.session.close();
+      closeStream(stream);
     }, SILENCE_MS).unref();
     this.#waiting.set(baton, { stream, opening, timer });
     return baton;
@@ -84,6 +88,12 @@ export class Streams {
   newBaton(): string {
     return `${this.#serverId}.${randomBytes(18).toString('base64url')}`;
   }
+}
+
+/** Rolls back the transaction of a stream, and frees its memory. */
+export function closeStream({ session, texts }: Stream): void {
+  session.close();
+  texts.clear();
 }
 
 /** The stream of a request does not exist any more. */

@@ -1,57 +1,83 @@
+import { lengthOf } from '../../../formats/cells.ts';
+import {
+  enclosed,
+  encodedBytes,
+  encodedText,
+  PIECE_LENGTH,
+  type Text,
+} from '../../../formats/long-text.ts';
 import type { Value } from '../../../protocol/values.ts';
-import { textValue } from '../sessions/bound-statement.ts';
-import { fieldsOf, malformed, textOf } from './input.ts';
+import { NumberLiteral } from '../body/json-parser.ts';
+import { blobValue, integerValue, shown, textValue } from '../body/values.ts';
+import { malformed } from '../http-error.ts';
+import { STEP_WORK, type Work } from '../time-slice.ts';
+import { type Fields, fieldsOf, textOf } from './input.ts';
 
 /** Reads a value of the libSQL protocol. @throws HttpError */
-export function valueFrom(input: unknown): Value {
-  const { base64, type, value } = fieldsOf(input, 'a value');
+export function* valueFrom(input: unknown): Work<Value> {
+  const fields = fieldsOf(input, 'a value');
+  const value =
+    fields.type === 'blob' ? yield* blobValue(textOf(fields.base64, 'a blob')) : scalarFrom(fields);
+  yield STEP_WORK + lengthOf(value);
+  return value;
+}
+
+function scalarFrom({ type, value }: Fields): Value {
   switch (type) {
     case 'null':
       return { type };
-    case 'integer':
-      return { type, value: integerFrom(value) };
+    case 'integer': {
+      const integer = integerValue(shown(value).replace(/\.0$/, ''));
+      if (integer !== undefined) return integer;
+      throw malformed(`"${shown(value)}" is no integer with 64 bits`);
+    }
     case 'float':
       if (typeof value === 'number') return { type, value };
+      if (value instanceof NumberLiteral) return { type, value: Number(value.text) };
       break;
     case 'text':
       return textValue(textOf(value, 'a text'));
-    case 'blob':
-      return { type, value: Buffer.from(textOf(base64, 'a blob'), 'base64') };
   }
-  throw malformed(`a value has an unknown type, or no value of its type: ${String(type)}`);
+  throw malformed(`a value has an unknown type, or no value of its type: ${shown(type)}`);
 }
 
 /** Writes a value as JSON, as the libSQL protocol has it. */
-export function valueText(value: Value): string {
+export function valueText(value: Value): Text {
   switch (value.type) {
     case 'null':
       return '{"type":"null"}';
     case 'float':
       return `{"type":"float","value":${floatText(value.value)}}`;
     case 'blob': {
-      const base64 = Buffer.from(value.value).toString('base64').replace(/=+$/, '');
-      return `{"type":"blob","base64":"${base64}"}`;
+      const base64 = encodedText(encodedBytes(value.value, 'base64'), withoutPadding);
+      return enclosed('{"type":"blob","base64":"', base64, '"}');
     }
     case 'text':
     case 'textWithNul':
     case 'iso8601':
-      return `{"type":"text","value":${JSON.stringify(value.value)}}`;
+      return enclosed('{"type":"text","value":', stringText(value.value), '}');
     default:
       return `{"type":"integer","value":"${value.value}"}`;
   }
+}
+
+/** A text as a JSON string. */
+export function stringText(text: string): Text {
+  if (text.length <= PIECE_LENGTH) return JSON.stringify(text);
+  return enclosed(
+    '"',
+    encodedText(text, (piece) => JSON.stringify(piece).slice(1, -1)),
+    '"',
+  );
+}
+
+function withoutPadding(base64: string): string {
+  const padding = base64.indexOf('=');
+  return padding < 0 ? base64 : base64.slice(0, padding);
 }
 
 /** JSON has no word for infinity, but readers take numbers that are too large for it. */
 function floatText(value: number): string {
   if (Number.isFinite(value)) return String(value);
   return value > 0 ? '1e999' : '-1e999';
-}
-
-function integerFrom(value: unknown): bigint {
-  const text = typeof value === 'number' ? String(value) : textOf(value, 'an integer');
-  if (/^-?\d{1,19}$/.test(text)) {
-    const integer = BigInt(text);
-    if (BigInt.asIntN(64, integer) === integer) return integer;
-  }
-  throw malformed(`"${text.slice(0, 40)}" is no integer with 64 bits`);
 }

@@ -1,6 +1,6 @@
 import { type RowFormat, rowFormats } from '../../../formats/row-printers.ts';
 import type { Exchange } from '../exchange.ts';
-import { HttpError } from '../http-error.ts';
+import { malformed } from '../http-error.ts';
 
 /** The header `Content-Type` of each format. */
 export const contentTypes: { readonly [Format in RowFormat]: string } = {
@@ -24,7 +24,7 @@ export function formatOf({ query, request }: Exchange): RowFormat {
   if (wanted === undefined) return acceptedFormat(request.headers.accept);
   const format = rowFormats.find((name) => name === wanted);
   if (format !== undefined) return format;
-  throw new HttpError(400, 'MALFORMED', `"format" is one of ${rowFormats.join(', ')}`);
+  throw malformed(`"format" is one of ${rowFormats.join(', ')}`);
 }
 
 /**

@@ -1,7 +1,13 @@
 import type { ServerResponse } from 'node:http';
+import { PIECE_LENGTH, type Text } from '../../../formats/long-text.ts';
 import type { RowTarget } from '../../../formats/row-printers.ts';
+import { byteOrderMark } from '../../../formats/spreadsheet.ts';
 import type { AnswerSize } from '../sessions/answer-size.ts';
 import { untilRead } from '../sessions/until-read.ts';
+import { giveWay, STEP_WORK } from '../time-slice.ts';
+
+/** The work that a printer has done when it writes, beside that for the characters. */
+const WRITE_WORK = 8 * STEP_WORK;
 
 /** Where a result is written. */
 export interface ResultTarget extends RowTarget {
@@ -9,24 +15,58 @@ export interface ResultTarget extends RowTarget {
   restart(): boolean;
 }
 
-/** Keeps a result in memory. */
+/** How far a `HeldText` has come. */
+export interface Mark {
+  readonly pieces: number;
+  readonly tail: string;
+}
+
+/** Keeps the results of several statements in memory, as bytes outside of the heap. */
 export class HeldText implements ResultTarget {
   readonly isTerminal = false;
   readonly #size: AnswerSize;
-  #pieces: string[] = [];
+  readonly #pieces: Buffer[] = [];
+  /** The text behind the pieces. */
+  #tail = '';
+  #startOfResult = this.mark;
 
   constructor(size: AnswerSize) {
     this.#size = size;
   }
 
-  get text(): string {
-    return this.#pieces.join('');
+  get mark(): Mark {
+    return { pieces: this.#pieces.length, tail: this.#tail };
+  }
+
+  /** Forgets all that was written behind the mark. */
+  rewind({ pieces, tail }: Mark): void {
+    this.#pieces.length = pieces;
+    this.#tail = tail;
+  }
+
+  /** The next result begins. @param separator takes the place of the line feed with which the last result ends */
+  beginResult(separator: string): void {
+    this.#tail = (this.#tail.endsWith('\n') ? this.#tail.slice(0, -1) : this.#tail) + separator;
+    this.#startOfResult = this.mark;
+  }
+
+  /** The whole answer, with `closing` in place of its last line feed. */
+  end(closing: string): Text {
+    this.beginResult(closing);
+    return this.#pieces.length === 0 ? this.#tail : this.#all();
   }
 
   /** @throws HttpError when the answer becomes too large */
   async write(text: string): Promise<void> {
+    if (text === byteOrderMark && this.#tail !== '') return;
     this.#size.add(text.length);
-    this.#pieces.push(text);
+    if (text !== '' && this.#tail.length > PIECE_LENGTH) {
+      this.#pieces.push(Buffer.from(this.#tail));
+      this.#tail = '';
+    }
+    this.#tail += text;
+    const pause = giveWay(WRITE_WORK + text.length);
+    if (pause !== undefined) await pause;
   }
 
   dim(text: string): string {
@@ -34,8 +74,13 @@ export class HeldText implements ResultTarget {
   }
 
   restart(): boolean {
-    this.#pieces = [];
+    this.rewind(this.#startOfResult);
     return true;
+  }
+
+  *#all(): Generator<string> {
+    for (const piece of this.#pieces) yield piece.toString();
+    yield this.#tail;
   }
 }
 
@@ -58,6 +103,8 @@ export class SentText implements ResultTarget {
   async write(text: string): Promise<void> {
     this.#held += text;
     if (this.#held.length > HELD_LENGTH && !this.#send()) await untilRead(this.#response);
+    const pause = giveWay(WRITE_WORK + text.length);
+    if (pause !== undefined) await pause;
   }
 
   dim(text: string): string {

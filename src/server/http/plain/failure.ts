@@ -1,8 +1,10 @@
 import { DqliteError } from '../../../base/errors.ts';
+import { placeOf } from '../body/place.ts';
 import { HttpError } from '../http-error.ts';
 import { partlyCommitted, TransactionLost } from '../sessions/outcomes.ts';
-import { toldError } from '../sessions/told-error.ts';
-import type { Asked } from './statements.ts';
+import { shortened, toldError } from '../sessions/told-error.ts';
+import { inSlices } from '../time-slice.ts';
+import type { Statements } from './statements.ts';
 
 /** Another attempt may succeed. */
 const passing: ReadonlySet<string> = new Set(['NO_LEADER', 'SQLITE_BUSY', 'TRANSACTION_LOST']);
@@ -10,12 +12,40 @@ const passing: ReadonlySet<string> = new Set(['NO_LEADER', 'SQLITE_BUSY', 'TRANS
 /** The client may not do this. */
 const refusals: ReadonlySet<string> = new Set(['SQLITE_AUTH', 'SQLITE_READONLY']);
 
-/** The failure of a statement, with the place of the mistake. `TransactionLost` stays what it is: see `runSteps`. */
-export function failureOfStatement(error: unknown, { at, sql }: Asked): unknown {
+/** The failure of a statement, with its place. `TransactionLost` stays what it is: see `runSteps`. */
+export async function failureOfStatement(
+  error: unknown,
+  statements: Statements,
+  index: number,
+): Promise<unknown> {
   if (error instanceof TransactionLost) return error;
-  const position = error instanceof DqliteError ? error.position : undefined;
-  const place = position === undefined ? {} : placeIn(sql, position, at);
-  return failureOf(error, { statement: sql.trim(), ...place });
+  const { count, script } = statements;
+  const { sql } = statements.at(index);
+  const offset = error instanceof DqliteError ? error.position : undefined;
+  const start = script?.startOf(index) ?? 0;
+  const text = script?.bytes ?? Buffer.from(sql.slice(0, offset ?? 0));
+  const place = await inSlices(placeOf(text, start + (offset ?? 0)));
+  const { code, message, status } = failureOf(error);
+  const told = shortened(sql).trim();
+  const hint = (count > 1 ? foreignKeyHint(message) : '') + lineEndHint(message, told);
+  return new HttpError(status, code, message + hint, {
+    statement: told,
+    ...(count > 1 && { index }),
+    ...(offset !== undefined ? place : script && { line: place.line }),
+  });
+}
+
+/** Foreign keys are on in a server, and off in `sqlite3`. SQLite names the schema of a table that a foreign key refers to. */
+function foreignKeyHint(message: string): string {
+  if (!/^(no such table: main\.|FOREIGN KEY constraint failed)/.test(message)) return '';
+  return '; foreign keys are on: a dump that fills a table before the one that it refers to must begin with PRAGMA foreign_keys=OFF';
+}
+
+/** `curl -d @FILE` glues the last word of each line to the first of the next. */
+function lineEndHint(message: string, sql: string): string {
+  const isGlued = !sql.includes('\n') && /[a-z\d](FROM|WHERE|SET|ORDER|GROUP|LIMIT|AND) /.test(sql);
+  if (!isGlued || !/syntax error|no such|unrecognized token/.test(message)) return '';
+  return '; `curl -d @FILE` removes line ends: use `curl --data-binary @FILE`';
 }
 
 /** The answer to a request that has failed. An error that nobody expects is thrown again. */
@@ -44,12 +74,4 @@ function statusOf(code: string): number {
   if (code === 'OUTCOME_UNKNOWN') return 500;
   if (refusals.has(code)) return 403;
   return passing.has(code) ? 503 : 400;
-}
-
-/** @param position in bytes. The result counts characters: the position from 0 on, line and column from 1 on */
-function placeIn(sql: string, position: number, at: number) {
-  const before = Buffer.from(sql).subarray(0, position).toString();
-  const lines = before.split('\n');
-  const column = (lines.at(-1) ?? '').length + 1;
-  return { position: at + before.length, line: lines.length, column };
 }

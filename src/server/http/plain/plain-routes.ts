@@ -33,21 +33,21 @@ async function answerSql(exchange: Exchange, parts: PlainParts): Promise<void> {
   const accepted = acceptedBy(exchange);
   const session = new ClientSession(parts.sessions, opening);
   session.beginRequest(accepted);
+  const size = new AnswerSize(parts.maxAnswerBytes, exchange.memory);
+  const request = { session, statements, format, size };
   try {
-    const [first] = statements;
-    if (statements.length === 1 && first !== undefined) {
+    if (statements.count === 1) {
       const answer = new SentText(response, contentTypes[format]);
-      await whileConnected(response, session, () => runOne(session, first, format, answer));
+      await whileConnected(exchange, session, () => runOne(request, answer));
       tellSeen(response, session);
       answer.end();
       return;
     }
-    const size = new AnswerSize(parts.maxAnswerBytes);
-    const text = await whileConnected(response, session, () =>
-      runSeveral(session, statements, format, size),
-    );
+    const text = await whileConnected(exchange, session, () => runSeveral(request));
     tellSeen(response, session);
-    exchange.send(text, contentTypes[format]);
+    // A slow reader must not keep the session.
+    session.close();
+    await exchange.sendText(text, contentTypes[format]);
   } catch (error) {
     throw failureOf(error);
   } finally {

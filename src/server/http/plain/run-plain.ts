@@ -1,5 +1,5 @@
 import { jsonText } from '../../../base/json.ts';
-import { onlyReads } from '../../../base/sql-kinds.ts';
+import type { Text } from '../../../formats/long-text.ts';
 import { type RowFormat, rowPrinter } from '../../../formats/row-printers.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
 import type { Value } from '../../../protocol/values.ts';
@@ -8,37 +8,42 @@ import { runBound } from '../sessions/bound-statement.ts';
 import type { ClientSession } from '../sessions/client-session.ts';
 import { runSteps } from '../sessions/run-steps.ts';
 import { noReader, type Ran, type Rows, type RowsReader } from '../sessions/wire-session.ts';
+import { inSlices } from '../time-slice.ts';
 import { HeldText, type ResultTarget } from './answer-text.ts';
 import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';
-import { type Asked, areTransaction } from './statements.ts';
+import { beginOf, type Statements } from './statements.ts';
+
+/** A request for SQL, and how it is answered. */
+export interface PlainRequest {
+  readonly session: ClientSession;
+  readonly statements: Statements;
+  readonly format: RowFormat;
+  readonly size: AnswerSize;
+}
 
 /** Runs the only statement of a request, and writes its rows or what it has changed. @throws HttpError */
-export async function runOne(
-  session: ClientSession,
-  statement: Asked,
-  format: RowFormat,
-  target: ResultTarget,
-): Promise<void> {
-  await runStatement(session, statement, format, target);
-  if (session.inTransaction) throw missingCommit();
+export async function runOne(request: PlainRequest, target: ResultTarget): Promise<void> {
+  await runStatement(request, 0, target);
+  if (request.session.inTransaction) throw missingCommit();
 }
 
 async function runStatement(
-  session: ClientSession,
-  statement: Asked,
-  format: RowFormat,
+  { format, session, size, statements }: PlainRequest,
+  index: number,
   target: ResultTarget,
 ): Promise<void> {
+  const statement = statements.at(index);
   let printer = rowPrinter(format, target);
   let columns: readonly string[] | undefined;
+  const print = async (rows: Rows): Promise<void> => {
+    if (columns === undefined) {
+      columns = rows.columns.map(({ name }) => name);
+      await printer.begin(columns);
+    }
+    for (const row of rows.rows) await printer.row(row);
+  };
   const reader: RowsReader = {
-    async take(rows: Rows) {
-      if (columns === undefined) {
-        columns = rows.columns.map(({ name }) => name);
-        await printer.begin(columns);
-      }
-      for (const row of rows.rows) await printer.row(row);
-    },
+    take: (rows) => size.whileSending(rows, () => print(rows)),
     restart() {
       printer = rowPrinter(format, target);
       columns = undefined;
@@ -46,11 +51,12 @@ async function runStatement(
     },
   };
   try {
+    size.begin(statement.sql);
     const ran = await runBound(session, statement, reader);
     await printer.end();
     if (columns?.length === 0) await writeCounts(ran, format, target);
   } catch (error) {
-    throw failureOfStatement(error, statement);
+    throw await failureOfStatement(error, statements, index);
   }
 }
 
@@ -58,39 +64,46 @@ async function runStatement(
  * Runs several statements, as one transaction unless they say something else. Returns their results as one text.
  * @throws HttpError when a statement fails: then the transaction is rolled back
  */
-export async function runSeveral(
-  session: ClientSession,
-  statements: readonly Asked[],
-  format: RowFormat,
-  size: AnswerSize,
-): Promise<string> {
-  const results: string[] = [];
+export async function runSeveral(request: PlainRequest): Promise<Text> {
+  const { format, session, size, statements } = request;
+  const [opening, separator, closing] = isJson(format) ? ['[', ',\n', ']\n'] : ['', '\n\n', '\n'];
+  const answer = new HeldText(size);
+  const begin = await inSlices(beginOf(statements));
+  const first = begin === undefined ? 0 : 1;
   let committed = 0;
-  const steps = statements.map((statement, i) => async () => {
+  let marked = answer.mark;
+  const run = async (step: number): Promise<void> => {
+    const index = step - first;
+    if (begin !== undefined && (index < 0 || index === statements.count)) {
+      await session.run(index < 0 ? begin : 'COMMIT', noParameters, noReader);
+      return;
+    }
     const { commits } = session;
-    const text = new HeldText(size);
-    size.begin(statement.sql);
-    await runStatement(session, statement, format, text);
-    if (session.commits !== commits) committed = i + 1;
-    results[i] = text.text.trimEnd();
-  });
-  const control = (sql: string) => async () => {
-    await session.run(sql, noParameters, noReader);
+    answer.beginResult(index === 0 ? opening : separator);
+    await runStatement(request, index, answer);
+    if (session.commits !== commits) committed = index + 1;
   };
-  const begin = statements.every(({ sql }) => onlyReads(sql)) ? 'BEGIN' : 'BEGIN IMMEDIATE';
-  const isTransaction = areTransaction(statements);
-  const all = isTransaction ? [control(begin), ...steps, control('COMMIT')] : steps;
   try {
     await runSteps(session, {
-      count: all.length,
-      run: async (step) => all[step]?.(),
-      rewind: () => true,
+      count: statements.count + 2 * first,
+      run,
+      mark() {
+        marked = answer.mark;
+      },
+      rewind() {
+        answer.rewind(marked);
+        return true;
+      },
     });
     if (session.inTransaction) throw missingCommit();
   } catch (error) {
     throw committed > 0 ? failureAfterCommits(error, committed) : error;
   }
-  return format === 'json' ? `[${results.join(',\n')}]\n` : `${results.join('\n\n')}\n`;
+  return answer.end(closing);
+}
+
+function isJson(format: RowFormat): boolean {
+  return format === 'json' || format === 'arrays';
 }
 
 async function writeCounts(ran: Ran, format: RowFormat, target: ResultTarget): Promise<void> {
@@ -102,7 +115,7 @@ async function writeCounts(ran: Ran, format: RowFormat, target: ResultTarget): P
       rowsAffected > 0n ? { type: 'integer', value: lastInsertId } : { type: 'null' },
     ],
   ];
-  if (format === 'json') {
+  if (isJson(format)) {
     const members = counts.map(
       ([name, value]) => `${jsonText(name)}: ${'value' in value ? value.value : null}`,
     );

@@ -1,66 +1,100 @@
-import { startOf, statementsOf } from '../../../../packages/client/src/statement-starts.ts';
+import { firstKeyword, onlyReads } from '../../../base/sql-kinds.ts';
 import type { Value } from '../../../protocol/values.ts';
+import { parseJson } from '../body/json.ts';
+import { NumberLiteral } from '../body/json-parser.ts';
+import { Script } from '../body/script.ts';
+import {
+  blobValue,
+  checkValueCount,
+  integerValue,
+  shown,
+  sqlText,
+  textValue,
+} from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
-import { HttpError } from '../http-error.ts';
-import { type Bound, textValue } from '../sessions/bound-statement.ts';
+import { malformed } from '../http-error.ts';
+import { type Bound, memoryOf, noNames } from '../sessions/bound-statement.ts';
+import { inSlices, STEP_WORK, type Work } from '../time-slice.ts';
+import { checkScript } from './script-checks.ts';
 
-/** A statement of a request, and where it begins in the text of the request. */
-export interface Asked extends Bound {
-  readonly at: number;
+/** The statements of a request. */
+export interface Statements {
+  readonly count: number;
+  at(index: number): Bound;
+  /** The text in which they stand. Undefined: they have come one by one, in JSON. */
+  readonly script: Script | undefined;
 }
 
 /** @throws HttpError */
-export async function statementsFrom(exchange: Exchange): Promise<readonly Asked[]> {
-  const body = (await exchange.body()).toString();
-  const isJson = exchange.request.headers['content-type']?.startsWith('application/json') === true;
-  const statements = isJson ? fromJson(body) : fromText(body, exchange.query.getAll('arg'));
-  if (statements.length > 0) return statements;
-  throw refusal('the request has no SQL statement: send one as its body');
+export async function statementsFrom(exchange: Exchange): Promise<Statements> {
+  const body = await exchange.body();
+  const statements = await inSlices(
+    isJson(body, exchange)
+      ? fromJson(await parseJson(body, exchange.memory), exchange)
+      : fromText(body, exchange),
+  );
+  if (statements.count > 0) return statements;
+  throw malformed('the request has no SQL statement: send one as its body');
+}
+
+/** `curl -d` declares a form, whatever it sends. No SQL begins with a bracket. */
+function isJson(body: Buffer, { request }: Exchange): boolean {
+  const isDeclared = /^application\/json/i.test(request.headers['content-type'] ?? '');
+  return isDeclared || /^\s*[{[]/.test(body.toString('latin1', 0, 16));
 }
 
 /** A text with SQL, and the values of its parameters from the URL. */
-function fromText(sql: string, args: readonly string[]): Asked[] {
-  let at = 0;
-  const statements = statementsOf(sql).map((text) => {
-    const found = {
-      sql: text,
-      at: sql.indexOf(text, at),
-      values: args.map(textValue),
-      named: none,
-    };
-    at = found.at + text.length;
-    return found;
-  });
-  if (args.length === 0 || statements.length <= 1) return statements;
-  throw refusal('parameters in the URL need a single statement: send several ones as JSON');
+function* fromText(body: Buffer, exchange: Exchange): Work<Statements> {
+  const values = valuesInUrl(exchange);
+  const script = yield* Script.split(body, exchange.memory);
+  yield* checkScript(script, exchange.request.headers);
+  const { count } = script;
+  if (values.length > 0 && count > 1) {
+    throw malformed('parameters in the URL need a single statement: send several ones as JSON');
+  }
+  return { count, script, at: (i) => ({ sql: script.sqlOf(i), values, named: noNames }) };
 }
 
-const none: ReadonlyMap<string, Value> = new Map();
+function valuesInUrl({ query, request }: Exchange): Value[] {
+  const args = query.getAll('arg');
+  // URLSearchParams puts this character in place of bytes that are no UTF-8.
+  const marks = args.join().split('\ufffd').length - 1;
+  if (marks > 0 && marks > (request.url?.match(/%EF%BF%BD/gi)?.length ?? 0)) {
+    throw malformed('a parameter in the URL has bytes that are no UTF-8');
+  }
+  return args.map(textValue);
+}
 
 /** A text, an object with `sql` and `args`, or an array of these. */
-function fromJson(body: string): Asked[] {
-  let json: unknown;
-  try {
-    json = JSON.parse(body);
-  } catch {
-    throw refusal('the body is no JSON');
+function* fromJson(json: unknown, { memory }: Exchange): Work<Statements> {
+  const all: Bound[] = [];
+  for (const one of Array.isArray(json) ? json : [json]) {
+    const statement = yield* statementFrom(typeof one === 'string' ? { sql: one } : (one ?? {}));
+    memory.take(memoryOf(statement));
+    all.push(statement);
+    yield STEP_WORK + statement.sql.length;
   }
-  return (Array.isArray(json) ? json : [json]).map((one: unknown) => {
-    const { sql, args } = (typeof one === 'string' ? { sql: one } : (one ?? {})) as {
-      readonly sql?: unknown;
-      readonly args?: unknown;
-    };
-    if (typeof sql !== 'string')
-      throw refusal('a statement is a text, or an object with the text "sql"');
-    if (Array.isArray(args)) return { sql, at: 0, values: args.map(valueFrom), named: none };
-    if (args !== undefined && (typeof args !== 'object' || args === null)) {
-      throw refusal('"args" is an array, or an object with the names of the parameters');
-    }
-    const named = Object.entries(args ?? {}).map(
-      ([name, value]) => [name, valueFrom(value)] as const,
-    );
-    return { sql, at: 0, values: [], named: new Map(named) };
-  });
+  return { count: all.length, script: undefined, at: (i) => all[i] as Bound };
+}
+
+function* statementFrom({ sql, args = [] }: { sql?: unknown; args?: unknown }): Work<Bound> {
+  if (typeof sql !== 'string') {
+    throw malformed('a statement is a text, or an object with the text "sql"');
+  }
+  if (typeof args !== 'object' || args === null || args instanceof NumberLiteral) {
+    throw malformed('"args" is an array, or an object with the names of the parameters');
+  }
+  const given: readonly unknown[] = Array.isArray(args) ? args : Object.values(args);
+  checkValueCount(given.length);
+  const values: Value[] = [];
+  for (const value of given) {
+    const base64 = (value as { readonly base64?: unknown } | null)?.base64;
+    values.push(typeof base64 === 'string' ? yield* blobValue(base64) : valueFrom(value));
+    yield STEP_WORK + (typeof value === 'string' ? value.length : 0);
+  }
+  if (Array.isArray(args)) return { sql: sqlText(sql), values, named: noNames };
+  const named = new Map(Object.keys(args).map((name, i) => [name, values[i] as Value]));
+  return { sql: sqlText(sql), values: [], named };
 }
 
 /** @throws HttpError */
@@ -68,27 +102,42 @@ function valueFrom(value: unknown): Value {
   if (value === null) return { type: 'null' };
   if (typeof value === 'string') return textValue(value);
   if (typeof value === 'boolean') return { type: 'integer', value: value ? 1n : 0n };
-  if (typeof value === 'number') {
-    return Number.isSafeInteger(value)
-      ? { type: 'integer', value: BigInt(value) }
-      : { type: 'float', value };
+  if (value instanceof NumberLiteral) return numberFrom(value);
+  if (typeof value !== 'number') {
+    throw malformed(
+      'a value is null, a text, a number, true, false, or {"base64": "…"} for a blob',
+    );
   }
-  const { base64 } = value as { readonly base64?: unknown };
-  if (typeof base64 === 'string') return { type: 'blob', value: Buffer.from(base64, 'base64') };
-  throw refusal('a value is null, a text, a number, true, false, or {"base64": "…"} for a blob');
+  return Number.isInteger(value)
+    ? { type: 'integer', value: BigInt(value) }
+    : { type: 'float', value };
 }
 
-function refusal(message: string): HttpError {
-  return new HttpError(400, 'MALFORMED', message);
+function numberFrom(literal: NumberLiteral): Value {
+  const { text } = literal;
+  const integer = integerValue(text);
+  if (integer !== undefined) return integer;
+  const value = Number(text);
+  // JavaScript and Go write the float 1e20 with all its digits.
+  if (/[.eE]/.test(text) || String(value) === text) return { type: 'float', value };
+  throw malformed(`${shown(literal)} is no integer with 64 bits: send it as a text, or as a float`);
 }
 
 /** Words of statements that cannot be part of a transaction, or that begin or end one. */
-const apart: ReadonlySet<string | undefined> = new Set([
+const apart: ReadonlySet<string> = new Set([
   ...['BEGIN', 'COMMIT', 'END', 'ROLLBACK', 'SAVEPOINT', 'RELEASE'],
   ...['VACUUM', 'PRAGMA', 'ATTACH', 'DETACH'],
 ]);
 
-/** Several statements are one transaction, unless they say something else themselves. */
-export function areTransaction(statements: readonly Asked[]): boolean {
-  return statements.length > 1 && !statements.some(({ sql }) => apart.has(startOf(sql)[0]));
+/** The statement that makes several statements one transaction. Undefined: they say something else themselves. */
+export function* beginOf({ at, count, script }: Statements): Work<string | undefined> {
+  let writes = false;
+  for (let i = 0; i < count; i++) {
+    const sql = script?.bytes ?? at(i).sql;
+    const start = script?.startOf(i) ?? 0;
+    if (apart.has(firstKeyword(sql, start))) return undefined;
+    writes ||= !onlyReads(sql, start);
+    yield STEP_WORK + (script?.endOf(i) ?? sql.length) - start;
+  }
+  return writes ? 'BEGIN IMMEDIATE' : 'BEGIN';
 }

@@ -1,14 +1,13 @@
 import type { ServerResponse } from 'node:http';
 import type { Index } from '../../../base/ids.ts';
+import { parseTime } from '../../../base/quantities.ts';
 import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
 import type { Exchange } from '../exchange.ts';
-import { HttpError } from '../http-error.ts';
+import { malformed } from '../http-error.ts';
 import type { ClientSession } from './client-session.ts';
 
 /** An answer names the newest entry that it has seen. The client may send the header back with a later request. */
 export const seenHeader = 'dqlited-seen';
-
-const unitsMs: { readonly [unit: string]: number } = { ms: 1, s: 1000, m: 60_000 };
 
 /**
  * How new the data must be that a request reads: `?max-staleness=1s` and `?seen=N`, or headers with the same meaning, for clients
@@ -35,8 +34,8 @@ export function tellSeen(response: ServerResponse, { seen }: ClientSession): voi
 }
 
 function durationMs(text: string): number {
-  const [, number, unit = ''] = /^(\d{1,9})(ms|s|m)$/.exec(text) ?? [];
-  if (number !== undefined) return Number(number) * (unitsMs[unit] ?? 1);
+  const ms = parseTime(text);
+  if (ms !== undefined) return Math.min(Math.floor(ms), Number.MAX_SAFE_INTEGER);
   throw malformed('"max-staleness" is a time such as 500ms, 1s or 2m');
 }
 
@@ -44,8 +43,4 @@ function entryIndex(text: string): number {
   const index = Number(text);
   if (/^\d+$/.test(text) && Number.isSafeInteger(index)) return index;
   throw malformed(`"seen" is the number in the header ${seenHeader} of an earlier answer`);
-}
-
-function malformed(message: string): HttpError {
-  return new HttpError(400, 'MALFORMED', message);
 }

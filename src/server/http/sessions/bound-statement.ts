@@ -1,6 +1,7 @@
 import { encodeParameters } from '../../../protocol/parameters.ts';
 import type { Value } from '../../../protocol/values.ts';
 import { HttpError } from '../http-error.ts';
+import { giveWay } from '../time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { parameterNames } from './parameter-names.ts';
 import type { Ran, RowsReader } from './wire-session.ts';
@@ -13,6 +14,12 @@ export interface Bound {
   readonly named: ReadonlyMap<string, Value>;
 }
 
+/** `Bound.named` of a statement without such values. */
+export const noNames: Bound['named'] = new Map();
+
+const STATEMENT_BYTES = 128;
+const VALUE_BYTES = 64;
+
 /** Runs a statement. @throws as `ClientSession.run`; HttpError when a value is missing */
 export async function runBound(
   session: ClientSession,
@@ -21,12 +28,19 @@ export async function runBound(
 ): Promise<Ran> {
   const { named, sql, values } = statement;
   const bound = named.size === 0 ? values : inOrder(await parameterNames(session, sql), statement);
-  return session.run(sql, encodeParameters(bound), reader);
+  const parameters = encodeParameters(bound);
+  const pause = giveWay(sql.length + parameters.values.length);
+  if (pause !== undefined) await pause;
+  return session.run(sql, parameters, reader);
 }
 
-/** A text as a parameter. */
-export function textValue(value: string): Value {
-  return { type: value.includes('\0') ? 'textWithNul' : 'text', value };
+/** The memory of a statement that was read from JSON, beside its texts. */
+export function memoryOf({ named, values }: Bound): number {
+  let bytes = STATEMENT_BYTES;
+  for (const value of named.size === 0 ? values : [...values, ...named.values()]) {
+    bytes += VALUE_BYTES + (value.type === 'blob' ? value.value.length : 0);
+  }
+  return bytes;
 }
 
 /** The values in the order of the parameters. A value with a name takes precedence. */

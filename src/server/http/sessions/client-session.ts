@@ -28,6 +28,7 @@ export interface Sessions {
   readonly leader: LeaderSessions;
   /** For reads of clients that have no session on the leader. */
   readonly follower: FollowerSessions;
+  readonly maxStatementBytes: number;
 }
 
 /** A request to a session. */
@@ -99,6 +100,7 @@ export class ClientSession {
    * @throws DqliteError for a failure that the statement has caused; TransactionLost; OutcomeUnknown
    */
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
+    this.#checkLength(given);
     const { inTransaction } = this;
     const isReadOnly = beginsReadOnly(given);
     const sql = isReadOnly ? 'BEGIN' : given;
@@ -119,6 +121,7 @@ export class ClientSession {
 
   /** Describes the first statement of a text. @throws as `run` */
   inspect(sql: string): Promise<StatementDetails> {
+    this.#checkLength(sql);
     const ask = (session: WireSession) => session.inspect(sql);
     return this.#ask(sql, { ask, reader: undefined, commits: false });
   }
@@ -160,6 +163,11 @@ export class ClientSession {
     this.#session = undefined;
     this.#reader?.close();
     this.#reader = undefined;
+  }
+
+  /** SQLite would refuse the statement, too, but only after it was copied several times. */
+  #checkLength(sql: string): void {
+    if (sql.length > this.#sessions.maxStatementBytes) throw DqliteError.of('statementTooLong');
   }
 
   async #refuseWrite(sql: string): Promise<void> {

@@ -7,6 +7,8 @@ export interface Link {
   send(bytes: Buffer): void;
   /** All answers that have arrived are read: the server may send more. */
   drained(): void;
+  /** The user has taken rows, and counts their memory itself from now on. */
+  taken?(): void;
   close(): void;
 }
 

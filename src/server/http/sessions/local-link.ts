@@ -30,6 +30,10 @@ export class LocalLink implements Link, Output {
     this.#requests.drained();
   }
 
+  taken(): void {
+    this.#requests.session.updateMemory();
+  }
+
   write({ buffer, byteOffset, length }: Uint8Array): boolean {
     this.#user.received(Buffer.from(buffer, byteOffset, length));
     return false;

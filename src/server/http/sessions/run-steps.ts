@@ -1,3 +1,4 @@
+import { giveWay, UNKNOWN_WORK } from '../time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { TransactionLost } from './outcomes.ts';
 import type { SessionState } from './session-state.ts';
@@ -5,11 +6,16 @@ import type { SessionState } from './session-state.ts';
 /** How often the steps are run again. */
 const MAX_RESTARTS = 5;
 
+/** The first steps do not give way, so usual requests never do. */
+const STEPS_AT_ONCE = 4;
+
 /** The steps that `runSteps` runs. */
 export interface Steps {
   readonly count: number;
   /** Runs one step. */
   run(step: number): Promise<void>;
+  /** Called before a step from which the steps may run again. */
+  mark?(): void;
   /** Forgets the results of this step and of those after it: they run again. False: the client has seen some of them. */
   rewind(step: number): boolean;
 }
@@ -26,8 +32,13 @@ export async function runSteps(session: ClientSession, steps: Steps): Promise<vo
     | undefined;
   let restarts = 0;
   for (let step = 0; step < steps.count; step++) {
+    const pause = step < STEPS_AT_ONCE ? undefined : giveWay(UNKNOWN_WORK);
+    if (pause !== undefined) await pause;
     const state = session.portableState;
-    if (state !== undefined) start = { step, commits: session.commits, state };
+    if (state !== undefined) {
+      start = { step, commits: session.commits, state };
+      steps.mark?.();
+    }
     try {
       await steps.run(step);
     } catch (error) {

@@ -26,6 +26,14 @@ const codes = new Map<string, string>(
   ]),
 );
 
+/** SQLite quotes tokens of any length in its messages, and a statement may have megabytes. */
+const MAX_TOLD_LENGTH = 10_000;
+
+/** A text for the answer to a failed request. */
+export function shortened(text: string): string {
+  return text.length <= MAX_TOLD_LENGTH ? text : `${text.slice(0, MAX_TOLD_LENGTH)}…`;
+}
+
 /**
  * The error as a client of libSQL is told it. An error that nobody expects is thrown again.
  * @param isExtended `code` is the extended code, too
@@ -39,7 +47,8 @@ export function toldError(error: unknown, isExtended: boolean): ToldError {
     return { message: error.message, code: error.code };
   }
   if (!(error instanceof DqliteError)) throw error;
-  const { message, wire } = error;
+  const { wire } = error;
+  const message = shortened(error.message);
   const own = codes.get(message) ?? codes.get(message.replace(/: .*/, ''));
   if (own !== undefined) return { message, code: own };
   const extended = extendedCode(wire);

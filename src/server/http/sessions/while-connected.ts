@@ -1,12 +1,13 @@
-import type { ServerResponse } from 'node:http';
+import type { Exchange } from '../exchange.ts';
 import type { ClientSession } from './client-session.ts';
 
-/** Stops what `run` does when the client leaves. */
+/** Stops what `run` does when the client leaves. From now on the connection is closed when other clients need its memory. */
 export async function whileConnected<T>(
-  response: ServerResponse,
+  { memory, response }: Exchange,
   session: ClientSession,
   run: () => Promise<T>,
 ): Promise<T> {
+  memory.onEviction = () => response.destroy();
   const abort = (): void => session.abort();
   response.once('close', abort);
   try {

@@ -152,6 +152,7 @@ export class WireSession implements LinkUser {
     let response = await this.#next();
     for (; response.kind === 'describedRows'; response = await this.#next()) {
       if (this.#isStopped()) continue;
+      this.#link?.taken?.();
       try {
         const reading = reader.take(response.batch);
         if (reading !== undefined) await reading;

@@ -1,0 +1,104 @@
+import { isUtf8 } from 'node:buffer';
+import type { IncomingHttpHeaders } from 'node:http';
+import { TextDecoder } from 'node:util';
+import { markedEncoding } from '../../../base/text-file.ts';
+import type { HeldMemory } from '../held-memory.ts';
+import { HttpError, malformed } from '../http-error.ts';
+import { inSlices, type Work } from '../time-slice.ts';
+import { joined } from './read-body.ts';
+
+/** Long texts are decoded and checked in pieces of this size. */
+const PIECE_BYTES = 64 * 1024;
+
+/** Bodies that declare these are not converted. A decoder would take ASCII for Windows-1252. */
+const likeUtf8 = /^(utf-?8|(us-)?ascii)$/i;
+
+/**
+ * A body as UTF-8 without a byte order mark. It is converted when its first bytes show another encoding, or when `Content-Type`
+ * declares one. Other bodies are not checked here: see `firstInvalidByte`.
+ * @throws HttpError
+ */
+export function inUtf8(
+  body: Buffer,
+  headers: IncomingHttpHeaders,
+  memory: HeldMemory,
+): Buffer | Promise<Buffer> {
+  const { 'content-type': type = '', 'content-encoding': packing = 'identity' } = headers;
+  if (packing !== 'identity' && (body[0] === 0x1f || !isUtf8(body.subarray(0, 16)))) {
+    throw unsupported(`the body is packed with ${packing}: send it without Content-Encoding`);
+  }
+  if (type.startsWith('multipart/')) {
+    throw unsupported('the body is a form: send the text itself, with curl --data-binary @FILE');
+  }
+  const marked = markedEncoding(body);
+  if (marked === 'utf-8') return body.subarray(3);
+  const charset = marked ?? /;\s?charset="?([^\s;"]+)/i.exec(type)?.[1];
+  if (charset === undefined || likeUtf8.test(charset)) return body;
+  return inSlices(converted(body, charset, memory));
+}
+
+/** The offset of the first byte that is no UTF-8. Undefined: there is none. */
+export function* firstInvalidByte(bytes: Buffer): Work<number | undefined> {
+  for (let start = 0; start < bytes.length; ) {
+    const end = characterStart(bytes, start + PIECE_BYTES);
+    const piece = end - start === bytes.length ? bytes : bytes.subarray(start, end);
+    if (!isUtf8(piece)) {
+      const repaired = Buffer.from(piece.toString());
+      const at = piece.findIndex((byte, i) => byte !== repaired[i]);
+      return start + (at < 0 ? piece.length - 1 : at);
+    }
+    yield piece.length;
+    start = end;
+  }
+  return undefined;
+}
+
+/** The place at or shortly before `offset` at which UTF-8 can be cut. */
+export function characterStart(bytes: Buffer, offset: number): number {
+  if (offset >= bytes.length) return bytes.length;
+  let at = offset;
+  while (at > offset - 3 && ((bytes[at] as number) & 0xc0) === 0x80) at--;
+  return at;
+}
+
+/** The answer to bytes that are no UTF-8. */
+export function notUtf8(line: number): HttpError {
+  return malformed(
+    `line ${line} has bytes that are no UTF-8: save the text as UTF-8, or declare its encoding, like "Content-Type: text/plain; charset=windows-1252"`,
+  );
+}
+
+function* converted(body: Buffer, charset: string, memory: HeldMemory): Work<Buffer> {
+  const decoder = decoderOf(charset);
+  const pieces: Buffer[] = [];
+  for (let at = 0; at < body.length; at += PIECE_BYTES) {
+    const end = at + PIECE_BYTES;
+    const piece = Buffer.from(decoded(decoder, body.subarray(at, end)));
+    memory.take(piece.length);
+    pieces.push(piece);
+    yield PIECE_BYTES;
+  }
+  decoded(decoder, undefined);
+  return yield* joined(pieces);
+}
+
+function decoderOf(charset: string): TextDecoder {
+  try {
+    return new TextDecoder(charset, { fatal: true });
+  } catch {
+    throw unsupported(`this server cannot read the charset ${charset.toUpperCase()}: send UTF-8`);
+  }
+}
+
+/** @param piece undefined at the end of the text */
+function decoded(decoder: TextDecoder, piece: Buffer | undefined): string {
+  try {
+    return decoder.decode(piece, { stream: piece !== undefined });
+  } catch {
+    throw malformed(`the body is no valid ${decoder.encoding.toUpperCase()}: send UTF-8`);
+  }
+}
+
+function unsupported(message: string): HttpError {
+  return new HttpError(415, 'UNSUPPORTED_BODY', message);
+}

@@ -1,0 +1,241 @@
+import { STEP_WORK, type Work } from '../time-slice.ts';
+
+/** The limits of JSON in a request. docs/http.md states them. */
+export const jsonLimits = {
+  /** Arrays and objects inside each other. */
+  depth: 1000,
+  /** Members of one object. A statement has at most 32766 parameters. */
+  members: 50_000,
+  /** Characters of a number. */
+  digits: 2000,
+} as const;
+
+/** A number whose spelling says more than a `number` can: `5.0` and `1e3` are floats, and `9007199254740993` would be rounded. */
+export class NumberLiteral {
+  readonly text: string;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/** The text is no JSON, or beyond `jsonLimits`. */
+export class JsonMistake extends Error {
+  /** In bytes. */
+  readonly offset: number;
+
+  constructor(message: string, offset: number) {
+    super(message);
+    this.offset = offset;
+  }
+}
+
+const codeOf = (character: string): number => character.charCodeAt(0);
+const QUOTE = codeOf('"');
+const BACKSLASH = codeOf('\\');
+const COMMA = codeOf(',');
+const COLON = codeOf(':');
+const LOWER_U = codeOf('u');
+const OPEN_ARRAY = codeOf('[');
+const CLOSE_ARRAY = codeOf(']');
+const OPEN_OBJECT = codeOf('{');
+const CLOSE_OBJECT = codeOf('}');
+
+const isBlank = (code: number | undefined): boolean =>
+  code === 0x20 || code === 0x0a || code === 0x0d || code === 0x09;
+const endsWord = (code: number | undefined): boolean =>
+  code === undefined ||
+  code <= 0x20 ||
+  code === COMMA ||
+  code === CLOSE_ARRAY ||
+  code === CLOSE_OBJECT;
+
+const numberForm = /^-?(?:0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$/;
+const words = new Map<string, unknown>([
+  ['null', null],
+  ['true', true],
+  ['false', false],
+]);
+
+/** The parser can be interrupted after this many bytes, also within a string. */
+const PIECE_BYTES = 8 * 1024;
+/** The memory of a value beside its characters, about. */
+const VALUE_BYTES = 32;
+
+/** An array or an object whose end has not been read. */
+interface Open {
+  readonly value: unknown[] | Record<string, unknown>;
+  readonly closing: number;
+  /** In an object: the name of the value that comes next. */
+  key: string | undefined;
+  members: number;
+}
+
+/**
+ * Parses JSON like `JSON.parse`, but can be interrupted, has limits, tells how much memory it takes, and loses nothing of a number:
+ * see `NumberLiteral`.
+ */
+export class JsonParser {
+  readonly #bytes: Buffer;
+  readonly #takeMemory: (bytes: number) => void;
+  readonly #open: Open[] = [];
+  #at = 0;
+  /** `item`: a value, or in an object a name. `first`: the same, or the end of an empty array or object. */
+  #expects: 'item' | 'first' | 'colon' | 'comma' | 'nothing' = 'item';
+  /** The part that was read of a long string. */
+  #string: string | undefined;
+  /** Since the last interruption. */
+  #values = 0;
+  #characters = 0;
+  #result: unknown;
+
+  /** @param bytes valid UTF-8 */
+  constructor(bytes: Buffer, takeMemory: (bytes: number) => void) {
+    this.#bytes = bytes;
+    this.#takeMemory = takeMemory;
+  }
+
+  /** @throws JsonMistake, and what `takeMemory` throws */
+  *parse(): Work<unknown> {
+    const { length } = this.#bytes;
+    while (this.#at < length) {
+      const start = this.#at;
+      const end = Math.min(length, start + PIECE_BYTES);
+      this.#values = 0;
+      this.#characters = 0;
+      while (this.#at < end) this.#step();
+      this.#takeMemory(this.#characters + this.#values * VALUE_BYTES);
+      yield this.#at - start + this.#values * STEP_WORK;
+    }
+    if (this.#expects !== 'nothing') throw this.#mistake('it ends too early');
+    return this.#result;
+  }
+
+  #step(): void {
+    if (this.#string !== undefined) {
+      this.#readString(this.#string);
+      return;
+    }
+    const code = this.#bytes[this.#at];
+    const expects = this.#expects;
+    const open = this.#open.at(-1);
+    if (isBlank(code)) this.#at++;
+    else if ((expects === 'first' || expects === 'comma') && code === open?.closing) {
+      this.#at++;
+      this.#add(this.#open.pop()?.value);
+    } else if (expects === 'item' || expects === 'first') this.#readItem(code, open);
+    else if (expects === 'nothing') throw this.#mistake('more follows behind its end');
+    else if (code === (expects === 'colon' ? COLON : COMMA)) {
+      this.#at++;
+      this.#expects = 'item';
+    } else throw this.#mistake(`a ${expects} is missing`);
+  }
+
+  #readItem(code: number | undefined, open: Open | undefined): void {
+    if (code === QUOTE) {
+      this.#at++;
+      this.#readString('');
+    } else if (open?.closing === CLOSE_OBJECT && open.key === undefined) {
+      throw this.#mistake('a name in double quotes is missing');
+    } else if (code === OPEN_ARRAY) this.#begin([], CLOSE_ARRAY);
+    else if (code === OPEN_OBJECT) this.#begin({}, CLOSE_OBJECT);
+    else this.#readWord();
+  }
+
+  #begin(value: Open['value'], closing: number): void {
+    if (this.#open.length === jsonLimits.depth) {
+      throw this.#beyond(`is nested more than ${jsonLimits.depth} levels deep`);
+    }
+    this.#open.push({ value, closing, key: undefined, members: 0 });
+    this.#at++;
+    this.#expects = 'first';
+  }
+
+  /** Reads to the end of a string, or a piece of it that ends between two characters. */
+  #readString(before: string): void {
+    const bytes = this.#bytes;
+    const start = this.#at;
+    const limit = Math.min(bytes.length, start + PIECE_BYTES);
+    let end = start;
+    let isPlain = true;
+    for (; end < limit && bytes[end] !== QUOTE; end++) {
+      const code = bytes[end] as number;
+      if (code === BACKSLASH) end += bytes[end + 1] === LOWER_U ? 5 : 1;
+      if (code === BACKSLASH || code < 0x20) isPlain = false;
+    }
+    while (((bytes[end] ?? 0) & 0xc0) === 0x80) end++;
+    const piece = bytes.toString('utf8', start, end);
+    this.#characters += piece.length;
+    const text = before + (isPlain ? piece : this.#unescaped(piece));
+    const isComplete = bytes[end] === QUOTE;
+    this.#at = isComplete ? end + 1 : Math.min(end, bytes.length);
+    this.#string = isComplete ? undefined : text;
+    if (isComplete) this.#add(text);
+  }
+
+  #unescaped(piece: string): string {
+    try {
+      return JSON.parse(`"${piece}"`);
+    } catch {
+      throw this.#mistake('a string has a line end, a control character or a wrong escape');
+    }
+  }
+
+  #readWord(): void {
+    const start = this.#at;
+    let end = start;
+    while (end - start <= jsonLimits.digits && !endsWord(this.#bytes[end])) end++;
+    const text = this.#bytes.toString('latin1', start, end);
+    const form = numberForm.exec(text);
+    if (form === null && !words.has(text)) throw this.#mistake('a value is missing');
+    if (text.length > jsonLimits.digits) {
+      throw this.#beyond(`has a number with more than ${jsonLimits.digits} digits`);
+    }
+    this.#at = end;
+    if (form === null) this.#add(words.get(text));
+    else {
+      const number = Number(text);
+      const isFloat = form[1] !== undefined || form[2] !== undefined;
+      const isPlain = isFloat ? !Number.isInteger(number) : Number.isSafeInteger(number);
+      this.#add(isPlain ? number : new NumberLiteral(text));
+    }
+  }
+
+  /** Puts a value that was read, or a name, into the array or the object that is open. */
+  #add(value: unknown): void {
+    const open = this.#open.at(-1);
+    this.#expects = 'comma';
+    // All objects share the names of their members.
+    if (open?.closing !== CLOSE_OBJECT || open.key !== undefined) this.#values++;
+    if (open === undefined) {
+      this.#result = value;
+      this.#expects = 'nothing';
+    } else if (Array.isArray(open.value)) open.value.push(value);
+    else if (open.key === undefined) {
+      if (++open.members > jsonLimits.members) {
+        throw this.#beyond(`has an object with more than ${jsonLimits.members} members`);
+      }
+      open.key = value as string;
+      this.#expects = 'colon';
+    } else {
+      // An assignment to this name would change the prototype.
+      if (open.key !== '__proto__') open.value[open.key] = value;
+      else
+        Object.defineProperty(open.value, open.key, {
+          value,
+          enumerable: true,
+          configurable: true,
+          writable: true,
+        });
+      open.key = undefined;
+    }
+  }
+
+  #mistake(what: string): JsonMistake {
+    return new JsonMistake(`the body is no JSON: ${what}`, this.#at);
+  }
+
+  #beyond(what: string): JsonMistake {
+    return new JsonMistake(`the JSON ${what}`, this.#at);
+  }
+}

@@ -1,0 +1,76 @@
+import type { Value } from '../../../protocol/values.ts';
+import { malformed } from '../http-error.ts';
+import type { Work } from '../time-slice.ts';
+import { NumberLiteral } from './json-parser.ts';
+
+/** SQLite's limit for the parameters of a statement. */
+const MAX_PARAMETERS = 32_766;
+
+/** Base64 is decoded in pieces of this length. */
+const PIECE_LENGTH = 64 * 1024;
+
+/** @throws HttpError when a statement cannot have so many values */
+export function checkValueCount(count: number): void {
+  if (count > MAX_PARAMETERS) {
+    throw malformed(`a statement can have ${MAX_PARAMETERS} values, not ${count}`);
+  }
+}
+
+/** A text of JSON that UTF-8 can hold. @throws HttpError */
+function wholeText(text: string): string {
+  if ((text as string & { isWellFormed(): boolean }).isWellFormed()) return text;
+  throw malformed(
+    'a text has half of a surrogate pair (\\ud800 to \\udfff), which is no character',
+  );
+}
+
+/** A text of JSON as SQL. @throws HttpError */
+export function sqlText(text: string): string {
+  if (!text.includes('\0')) return wholeText(text);
+  throw malformed(
+    'the SQL has the character \\u0000, at which SQLite would stop: send it in a value',
+  );
+}
+
+/** A text as a parameter. @throws HttpError */
+export function textValue(text: string): Value {
+  return { type: text.includes('\0') ? 'textWithNul' : 'text', value: wholeText(text) };
+}
+
+/** An integer of 64 bits, from its digits. Undefined for any other text. */
+export function integerValue(digits: string): Value | undefined {
+  if (!/^-?\d{1,19}$/.test(digits)) return undefined;
+  const value = BigInt(digits);
+  return BigInt.asIntN(64, value) === value ? { type: 'integer', value } : undefined;
+}
+
+/** A blob from base64: also in the alphabet for URLs, without padding, or in lines. @throws HttpError */
+export function* blobValue(base64: string): Work<Value> {
+  const bytes = Buffer.allocUnsafe(Math.ceil((base64.length * 3) / 4));
+  let length = 0;
+  /** Characters that wait for the rest of their group of four. */
+  let rest = '';
+  for (let at = 0; at < base64.length; at += PIECE_LENGTH) {
+    const piece = rest + base64.slice(at, at + PIECE_LENGTH).replace(/\s+/g, '');
+    // The last group stays behind, because only it may have padding.
+    const groups = piece.slice(0, Math.max(0, (piece.length - 1) & ~3));
+    if (/[^\w+/-]/.test(groups)) throw notBase64();
+    length += bytes.write(groups, length, 'base64');
+    rest = piece.slice(groups.length);
+    yield piece.length;
+  }
+  if (!/^(?:[\w+/-]{2}(?:==)?|[\w+/-]{3}[\w+/=-]?)?$/.test(rest)) throw notBase64();
+  length += bytes.write(rest, length, 'base64');
+  return { type: 'blob', value: bytes.subarray(0, length) };
+}
+
+/** A value of a client for a message: short, whatever it is. */
+export function shown(value: unknown): string {
+  if (value instanceof NumberLiteral) return value.text.slice(0, 40);
+  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? '[…]' : '{…}';
+  return String(value).slice(0, 40);
+}
+
+function notBase64(): Error {
+  return malformed('a blob is no base64: it has other characters, or an impossible length');
+}

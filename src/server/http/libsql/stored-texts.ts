@@ -1,0 +1,56 @@
+import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
+import { shown } from '../body/values.ts';
+import { HeldMemory, memoryUsedUp } from '../held-memory.ts';
+import { malformed } from '../http-error.ts';
+
+/** The memory of a stored text beside its characters. */
+const ENTRY_BYTES = 100;
+
+/** The SQL texts that the client of a stream has stored, by the ids that it has given them. */
+export class StoredTexts {
+  readonly #texts = new Map<unknown, string>();
+  readonly #memory: HeldMemory;
+  #areEvicted = false;
+
+  constructor(all: ClientMemory) {
+    this.#memory = new HeldMemory(all);
+    this.#memory.onEviction = () => {
+      this.#texts.clear();
+      this.#areEvicted = true;
+    };
+  }
+
+  /** @throws HttpError */
+  get(id: unknown): string {
+    const text = this.#texts.get(id);
+    if (text !== undefined) return text;
+    if (this.#areEvicted) throw memoryUsedUp();
+    throw malformed(`there is no stored SQL text with the id ${shown(id)}`);
+  }
+
+  /** @throws HttpError when the memory for clients is used up */
+  set(id: unknown, sql: string): void {
+    if (typeof id !== 'number' && typeof id !== 'string')
+      throw malformed('sql_id must be a number');
+    this.delete(id);
+    this.#memory.take(memoryOf(id, sql));
+    this.#texts.set(id, sql);
+  }
+
+  delete(id: unknown): void {
+    const sql = this.#texts.get(id);
+    if (sql === undefined) return;
+    this.#texts.delete(id);
+    this.#memory.free(memoryOf(id, sql));
+  }
+
+  /** Call it when the stream ends. */
+  clear(): void {
+    this.#texts.clear();
+    this.#memory.free();
+  }
+}
+
+function memoryOf(id: unknown, sql: string): number {
+  return ENTRY_BYTES + String(id).length + Buffer.byteLength(sql);
+}

@@ -1,0 +1,72 @@
+import type { IncomingHttpHeaders } from 'node:http';
+import { mainKeyword } from '../../../base/sql-kinds.ts';
+import { SqlLexer } from '../../../base/sql-lexer.ts';
+import { firstInvalidByte, notUtf8 } from '../body/charset.ts';
+import { placeOf } from '../body/place.ts';
+import type { Script } from '../body/script.ts';
+import { HttpError, malformed } from '../http-error.ts';
+import { STEP_WORK, type Work } from '../time-slice.ts';
+
+const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
+const SEMICOLON = 0x3b;
+
+/** Refuses a script that SQLite would not get as it was written. @throws HttpError */
+export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work<void> {
+  const { bytes } = script;
+  const invalid = yield* firstInvalidByte(bytes);
+  if (invalid !== undefined) yield* checkTokens(bytes);
+  const zero = bytes.indexOf(0);
+  if (zero >= 0) {
+    const { line } = yield* placeOf(bytes, zero);
+    throw malformed(`line ${line} has a zero byte, at which SQLite would stop: send SQL as text`);
+  }
+  if (mayHaveLostLineEnds(bytes, headers) && (yield* endsInSwallowedSql(script))) {
+    const cause =
+      'the SQL has no line ends, so its "--" comment hides all that follows. `curl -d @FILE` removes line ends: use `curl --data-binary @FILE`, or end the comment with a line feed';
+    if (script.count === 0) throw malformed(`the request has no SQL statement: ${cause}`);
+    throw new HttpError(400, 'LINE_ENDS_LOST', `nothing was executed: ${cause}`);
+  }
+}
+
+/** Bytes that are no UTF-8 do no harm in comments. @throws HttpError */
+function* checkTokens(bytes: Buffer): Work<void> {
+  for (const lexer = new SqlLexer(bytes); lexer.nextOfAnyKind(); ) {
+    yield STEP_WORK + lexer.end - lexer.start;
+    if (lexer.kind !== 'word' && lexer.kind !== 'name' && lexer.kind !== 'string') continue;
+    const invalid = yield* firstInvalidByte(bytes.subarray(lexer.start, lexer.end));
+    if (invalid !== undefined) throw notUtf8((yield* placeOf(bytes, lexer.start + invalid)).line);
+  }
+}
+
+/** The body has a comment but no line feed, and may come from `curl -d`, or has line ends that SQLite does not know. */
+function mayHaveLostLineEnds(bytes: Buffer, headers: IncomingHttpHeaders): boolean {
+  if (bytes.includes(LINE_FEED) || !bytes.includes('--')) return false;
+  const isForm = headers['content-type']?.startsWith('application/x-www-form-urlencoded') === true;
+  const isCurl = headers['user-agent']?.startsWith('curl/') === true;
+  return isForm || isCurl || bytes.includes(CARRIAGE_RETURN);
+}
+
+/** Signs of SQL in a comment: its characters, a keyword in capitals, or one that is glued to a word or indented. */
+const signsOfSql = [
+  /[;=<>]|\)\s?,|,\s?\(/,
+  /(SELECT|INSERT|UPDATE|DELETE|CREATE|DROP|ALTER|COMMIT|FROM|WHERE|AND|OR|JOIN|LIMIT|BY|ON)\b/,
+  /(\S|\s\s|\t)(select|insert|update|delete|create|drop|alter|from|where|join|limit|(order|group) by)\s/,
+];
+
+/** So much of a comment is searched. */
+const SEARCHED_BYTES = 64 * 1024;
+
+/** Whether the text ends with a `--` comment that may have had lines behind it. `SELECT 1 -- a note` does not. */
+function* endsInSwallowedSql(script: Script): Work<boolean> {
+  const { bytes, count } = script;
+  const end = script.endOf(count - 1);
+  const lexer = new SqlLexer(bytes, end);
+  while (lexer.nextOfAnyKind() && lexer.end < bytes.length) yield STEP_WORK;
+  const comment = bytes.toString('latin1', lexer.start, lexer.start + SEARCHED_BYTES);
+  if (!comment.startsWith('--')) return false;
+  if (count === 0 || signsOfSql.some((sign) => sign.test(comment))) return true;
+  // Without their last lines these statements change other rows, so no doubt is allowed.
+  const keyword = bytes[end - 1] === SEMICOLON ? '' : mainKeyword(bytes, script.startOf(count - 1));
+  return keyword === 'UPDATE' || keyword === 'DELETE';
+}
