@@ -32,7 +32,7 @@ const TAB = 0x09;
 /** Divides a script into statements and commands while it arrives. Only the unfinished statement is kept in memory. */
 export class ScriptReader {
   readonly #splitter = new StatementSplitter();
-  /** The chunks that have the unfinished statement, and the position of the first among all that the splitter has got. */
+  /** The pieces of the unfinished statement, and its position among all bytes that the splitter has got. */
   #kept: Buffer[] = [];
   #keptFrom = 0;
   #length = 0;
@@ -97,18 +97,20 @@ export class ScriptReader {
     this.#length += bytes.length;
     for (const span of this.#splitter.push(bytes)) items.push(this.#statementAt(span));
     const { line, start } = this.#splitter.open;
-    for (
-      let [first] = this.#kept;
-      first && this.#keptFrom + first.length <= start;
-      [first] = this.#kept
-    ) {
-      this.#keptFrom += first.length;
-      this.#kept.shift();
-    }
+    this.#forgetBefore(start);
     if (this.#length - start <= MAX_STATEMENT_BYTES) return;
     throw new UsageError(
       `the statement on line ${line} is longer than ${MAX_STATEMENT_BYTES} bytes: does it lack a closing quote?`,
     );
+  }
+
+  #forgetBefore(position: number): void {
+    while (this.#keptFrom < position) {
+      const first = this.#kept.shift() as Buffer;
+      const count = Math.min(first.length, position - this.#keptFrom);
+      if (count < first.length) this.#kept.unshift(first.subarray(count));
+      this.#keptFrom += count;
+    }
   }
 
   #statementAt({ end, line, start }: StatementSpan): Statement {

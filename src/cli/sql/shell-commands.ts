@@ -88,10 +88,10 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
   },
   mode: {
     usage: '[MODE]',
-    doc: `choose how rows are printed: ${modes.join(', ')}`,
+    doc: 'choose how rows are printed, or list the modes',
     counts: [0, 2],
     run: ({ output }, [name, table]) => {
-      if (name === undefined) return output.write(`current output mode: ${output.mode}\n`);
+      if (name === undefined) return output.write(`current output mode: ${output.mode} (of ${modes.join(', ')})\n`);
       const mode = modeAliases[name.toLowerCase()] ?? choiceOf('.mode', name, modes);
       if (table !== undefined && mode !== 'insert')
         throw new UsageError('only .mode insert takes a table');
