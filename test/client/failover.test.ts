@@ -22,6 +22,22 @@ async function outcome(promise: Promise<unknown>): Promise<string> {
   }
 }
 
+t.test(
+  'a busy database invites another attempt only when nothing of the text is stored',
+  async (t) => {
+    const [server, database] = await scripted(t);
+    for (const [sql, retryable] of [
+      ['INSERT', true],
+      ['INSERT; INSERT', false],
+      ['BEGIN; INSERT; COMMIT', true],
+      ['BEGIN; INSERT; COMMIT; INSERT', false],
+    ] as const) {
+      server.fail(sql, 5);
+      await t.rejects(database.exec(sql), { code: 'busy', retryable }, sql);
+    }
+  },
+);
+
 t.test('a transaction runs again unless its COMMIT may have been executed', async (t) => {
   const [server, database] = await scripted(t);
   const outcomes: Record<string, string> = {};

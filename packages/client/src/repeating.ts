@@ -1,4 +1,5 @@
 import { type Limit, pause } from './deadline.ts';
+import type { Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
 
 /** The pause between two attempts. */
@@ -41,10 +42,20 @@ export function notExecuted(error: unknown): unknown {
 }
 
 /**
- * Converts the error of a request with several statements. When the server refuses one of them because it does not lead, it may
- * have executed the statements before. So `notLeader` becomes `leadershipLost`, and the request is not repeated.
+ * Converts the error of a request with several statements. When the server refuses one of them, it may have executed the statements
+ * before. So `notLeader` becomes `leadershipLost`, and `busy` is not `retryable`, unless the request is one transaction.
  */
-export function partlyExecuted(error: unknown): unknown {
-  if (!(error instanceof ClientError) || error.code !== 'notLeader') return error;
-  return new ClientError('leadershipLost', error.message, { cause: error });
+export function partlyExecuted(error: unknown, statements: readonly Effects[] = []): unknown {
+  if (!(error instanceof ClientError)) return error;
+  const { code, message, wire } = error;
+  if (code === 'notLeader') return new ClientError('leadershipLost', message, { cause: error });
+  if (code !== 'busy' || isOneTransaction(statements)) return error;
+  return new ClientError(code, message, { wire, retryable: false, cause: error });
+}
+
+function isOneTransaction(statements: readonly Effects[]): boolean {
+  const end = statements.findIndex(
+    ({ control }) => control?.action === 'commit' || control?.action === 'rollback',
+  );
+  return statements[0]?.control?.action === 'begin' && end === statements.length - 1;
 }

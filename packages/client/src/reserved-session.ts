@@ -56,7 +56,7 @@ export class ReservedSession extends Queries {
       return await this.#open.execCall(call, this.#settings.deadlineOf(call.options));
     } catch (error) {
       this.#failed(error);
-      throw call.statements.length > 1 ? partlyExecuted(error) : error;
+      throw call.statements.length > 1 ? partlyExecuted(error, call.statements) : error;
     }
   }
 

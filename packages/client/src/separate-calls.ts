@@ -71,7 +71,7 @@ class SeparateLoan implements Loan {
       if (statements.length <= 1 || this.#inTransaction) throw error;
       // If the text has begun a transaction and did not reach its COMMIT, this rolls it back.
       this.connection.close();
-      throw partlyExecuted(error);
+      throw partlyExecuted(error, statements);
     }
   }
 

@@ -115,9 +115,9 @@ export class SessionState {
    */
   async failed(statements: readonly Effects[], error: unknown): Promise<unknown> {
     const connection = this.#connection;
-    if (connection === undefined || !(error instanceof ClientError)) return error;
+    if (connection === undefined) return error;
     this.mayHaveRun(statements);
-    const told = statements.length > 1 ? (partlyExecuted(error) as ClientError) : error;
+    const told = statements.length > 1 ? partlyExecuted(error, statements) : error;
     if (isLeaderGone(error) || !connection.usable) {
       connection.close();
       if (this.inTransaction) return this.#lostIn(statements, told);
@@ -131,7 +131,7 @@ export class SessionState {
   }
 
   /** The error for statements of a transaction that have lost their connection. */
-  #lostIn(statements: readonly Effects[], error: ClientError): ClientError {
+  #lostIn(statements: readonly Effects[], error: unknown): unknown {
     let savepoints = this.#savepoints;
     const ends = statements.some((statement) => {
       savepoints = savepointsAfter(savepoints, statement);
@@ -139,7 +139,8 @@ export class SessionState {
     });
     if (ends) this.#transactionEnded();
     const isRollback = statements.length === 1 && statements[0]?.control?.action === 'rollback';
-    const mayBeCommitted = ends && !isRollback && error.code !== 'notLeader';
+    const mayBeCommitted =
+      ends && !isRollback && !(error instanceof ClientError && error.code === 'notLeader');
     return mayBeCommitted ? error : lostTransaction(error);
   }
 

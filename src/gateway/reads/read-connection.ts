@@ -1,4 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
+import { atFirstToken } from '../../base/sql-statements.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
 import type { StatementCache } from '../statements/statement-cache.ts';
 
@@ -66,12 +67,10 @@ export class ReadConnection {
   }
 }
 
-/** Statements that may be plain reads. The compiled statement says whether they are. */
-const readWords = /^\s*(?:select|with|values)\b/i;
-
-/** The text begins like a plain read. */
+/** The text begins like a plain read. The compiled statement says whether it is one. */
 export function mayBePlainRead(text: string): boolean {
-  return readWords.test(text);
+  const first = atFirstToken(text);
+  return first.is('SELECT') || first.is('WITH') || first.is('VALUES');
 }
 
 /** The statement returns rows of the database, changes nothing, and does not depend on its SQL connection. */
