@@ -43,7 +43,7 @@ t.test('commands work in a script, in quotes and as words, in any letter case', 
 
 t.test('a dot begins a command only between statements', async (t) => {
   const script =
-    ".mode list\r\n# it's a comment\nSELECT notes\n  .id, '\n.tables' FROM notes LIMIT 1; /*\n.quit\n*/\n  .tables notes";
+    ".mode list\r\n# it's a comment\nSELECT notes\n  .id, '\n.tables' FROM notes WHERE id = 1; /*\n.quit\n*/\n  .tables notes";
   for (const input of [script, byteByByte(Buffer.from(script))]) {
     t.strictSame(await sql(['app'], input), printed('1|\n.tables\nnotes\n'));
   }
@@ -91,6 +91,26 @@ t.test('.output writes to a file, and .read runs one', async (t) => {
   t.match(await sql(['app', '.read', script]), { code: 2, err: /reads itself/ });
   t.match(await sql(['app', '.read', folder]), { code: 1, err: /cannot be read: EISDIR/ });
   t.match(await sql(['app', '.output', folder]), { code: 1, err: /cannot be written: EISDIR/ });
+});
+
+t.test('.import loads a file in the session of the script', async (t) => {
+  const file = join(folder, 'prices.csv');
+  writeFileSync(file, 'name,price\ntea,2.5\nmilk,1.5\n');
+  const total = '.mode list\nSELECT count(*), sum(price) FROM prices;';
+  t.match(await sql(['shop'], `.mode csv\n.import ${file} prices\n${total}`), {
+    code: 0,
+    out: /^2\|4\.0\n$/,
+  });
+  const undone = `BEGIN;\n.import --csv --skip 2 --no-header ${file} prices\n${total}\nROLLBACK;\n${total}`;
+  t.match(await sql(['shop'], undone), { code: 0, out: /^3\|5\.5\n2\|4\.0\n$/ });
+  const temporary = `CREATE TEMP TABLE prices (name, price);\n.import ${file} prices\n${total}\nDROP TABLE prices;\n${total}`;
+  t.match(await sql(['shop'], temporary), { code: 0, out: /^2\|4\.0\n2\|4\.0\n$/ });
+  t.match(await sql(['shop'], `BEGIN;\n.import ${file} prices`), {
+    code: 1,
+    err: /COMMIT is missing/,
+  });
+  t.match(await sql(['shop', `.import --nope ${file} prices`]), { code: 2, err: /unknown option/ });
+  t.match(await sql(['shop', '.import', `${file}.gone`, 'prices']), { err: /prices\.csv\.gone/ });
 });
 
 t.test('sqlite3 and dqlited make the same database of a .dump', async (t) => {

@@ -1,6 +1,5 @@
 import { createReadStream } from 'node:fs';
-import { homedir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { Cluster } from '../../admin/cluster.ts';
 import { listDatabases } from '../../admin/database-list.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
@@ -86,12 +85,20 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     counts: [1, 1],
     run: (session, [file = '']) => readScript(session, file),
   },
+  import: {
+    usage: 'FILE TABLE',
+    doc: 'load CSV, TSV, JSON or JSON Lines, with the options of `dqlited import`',
+    counts: [2, Number.POSITIVE_INFINITY],
+    // Other scripts need not load the parsers.
+    run: async (session, args) => (await import('./import-command.ts')).runImport(session, args),
+  },
   mode: {
     usage: '[MODE]',
     doc: 'choose how rows are printed, or list the modes',
     counts: [0, 2],
     run: ({ output }, [name, table]) => {
-      if (name === undefined) return output.write(`current output mode: ${output.mode} (of ${modes.join(', ')})\n`);
+      if (name === undefined)
+        return output.write(`current output mode: ${output.mode} (of ${modes.join(', ')})\n`);
       const mode = modeAliases[name.toLowerCase()] ?? choiceOf('.mode', name, modes);
       if (table !== undefined && mode !== 'insert')
         throw new UsageError('only .mode insert takes a table');
@@ -123,7 +130,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     doc: 'write the output to a file, or to stdout again',
     counts: [0, 1],
     run: (session, [file = 'stdout']) =>
-      session.output.sendTo(file === 'stdout' ? undefined : pathOf(session, file)),
+      session.output.sendTo(file === 'stdout' ? undefined : session.pathOf(file)),
   },
   timer: {
     usage: 'on|off',
@@ -249,11 +256,6 @@ function withoutOptions(command: string, args: readonly string[]): readonly stri
   return args;
 }
 
-function pathOf({ terminal }: ShellSession, file: string): string {
-  if (file.startsWith('|')) throw new UsageError('the shell starts no programs: name a file');
-  return file.startsWith('~/') ? join(terminal.environment.HOME ?? homedir(), file.slice(2)) : file;
-}
-
 function clusterOf({ options }: ShellSession): Cluster {
   return new Cluster(options.servers, options.dial);
 }
@@ -268,7 +270,7 @@ function list(session: ShellSession, sql: string): Promise<void> {
 }
 
 async function readScript(session: ShellSession, file: string): Promise<void> {
-  const path = resolve(pathOf(session, file));
+  const path = resolve(session.pathOf(file));
   if (session.openFiles.includes(path)) throw new UsageError(`${file} reads itself`);
   session.openFiles.push(path);
   try {

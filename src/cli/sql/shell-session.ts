@@ -1,4 +1,7 @@
+import { homedir } from 'node:os';
+import { join } from 'node:path';
 import { signalOf } from '../../../packages/client/src/deadline.ts';
+import { UsageError } from '../../base/errors.ts';
 import type { ServersOptions } from '../shared-options.ts';
 import type { SentStatement, SqlRunner } from '../sql-runner.ts';
 import { say, type Terminal } from '../terminal.ts';
@@ -31,6 +34,13 @@ export class ShellSession {
   /** The limit of a request that begins now. */
   limit(timeoutMs = this.options.timeout): AbortSignal | undefined {
     return signalOf({ timeoutMs, signal: this.interruption });
+  }
+
+  /** The path of a file that a command names. @throws UsageError */
+  pathOf(file: string): string {
+    if (file.startsWith('|')) throw new UsageError('the shell starts no programs: name a file');
+    const home = this.terminal.environment.HOME ?? homedir();
+    return file.startsWith('~/') ? join(home, file.slice(2)) : file;
   }
 
   /** Runs a script while it is being read. @param file its name for messages */
