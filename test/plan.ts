@@ -62,8 +62,6 @@ const filesThatRunAlone = [
   // The scrub and the archive work at the lowest priority, so any other test can starve them.
   'durability/scrub',
   'archive/failing-bucket',
-  // A member that does not answer for two seconds loses its place to a copy of its directory.
-  'cluster/addresses',
   // The election timeout is half a second, and the test expects no election.
   'server/raft-thread',
 ];

@@ -125,7 +125,7 @@ const errorsOfC = {
   badServerRole: {
     wire: 1,
     message: 'server role is not valid',
-    doc: 'ASSIGN of a role that does not exist, or that the member already has.',
+    doc: 'ASSIGN of a role that does not exist, or that the member already has. TRANSFER to a witness.',
   },
   serverNotFound: {
     wire: 1,
@@ -378,7 +378,7 @@ const ownErrors = {
     wire: 1,
     message:
       'the only voter can be neither removed nor demoted: add or promote another voter first',
-    doc: 'REMOVE or ASSIGN that would leave the cluster without a voter.',
+    doc: 'REMOVE or ASSIGN that would leave the cluster without a voter, or with witnesses as its only voters.',
   },
   noMajorityLeft: {
     wire: 1,

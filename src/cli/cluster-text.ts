@@ -16,7 +16,7 @@ export function clusterText({
   const rows = members.map((member) => [
     String(member.id),
     member.address,
-    member.role,
+    member.isWitness ? `${member.role} (witness)` : member.role,
     stateText(member),
     member.lag === undefined ? '-' : String(member.lag),
     member.behindMs === undefined ? '-' : duration(member.behindMs),
@@ -26,7 +26,16 @@ export function clusterText({
   const table = members.length === 0 ? '' : textTable(heads, rows);
   const next = advice.length === 0 ? ['nothing: all is well'] : advice;
   const steps = next.map((line) => `next: ${escaped(line)}\n`).join('');
-  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${steps}`;
+  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${witnessText(members)}${steps}`;
+}
+
+/** A witness counts for the majority, but cannot take the place of a server. */
+function witnessText(members: readonly MemberOverview[]): string {
+  if (!members.some(({ isWitness }) => isWitness)) return '';
+  const others = members
+    .filter(({ isWitness }) => !isWitness)
+    .map(({ address }) => escaped(address));
+  return `a witness votes and keeps the data, but serves no clients: they need a majority of the voters, and ${others.join(' or ')}\n`;
 }
 
 function stateText({ answers, isEmpty, state = 'answers' }: MemberOverview): string {

@@ -1,5 +1,7 @@
 import type { Command } from 'commander';
 import { toJson } from '../base/json.ts';
+import { escaped } from '../base/terminal-text.ts';
+import type { AsideStatus } from '../server/observe/status.ts';
 import { clusterText } from './cluster-text.ts';
 import { duration } from './duration.ts';
 import { type AnyStatus, localOverview } from './local-overview.ts';
@@ -15,6 +17,8 @@ interface StatusOptions extends LocalServerOptions {
 const TIMEOUT_MS = 5000;
 /** How many characters of a statement are shown. `--json` has more. */
 const SQL_SHOWN = 60;
+/** Where a server listens that reads files which were set aside. */
+const READING_ADDRESS = '127.0.0.1:9099';
 
 /** Adds `dqlited status`: shows the state of the server on this machine. */
 export function addStatusCommand(program: Command, terminal: Terminal): void {
@@ -51,7 +55,10 @@ function statusText(status: AnyStatus): string {
     ['disk', diskText(status)],
     ['process', `${status.processId}, up ${duration(status.uptimeMs)}`],
     ['data', status.dataDir],
-    ['role', `${status.role ?? 'not a member'}, ${status.state}`],
+    [
+      'role',
+      `${status.role ?? 'not a member'}, ${status.state}${status.isWitness ? ', witness' : ''}`,
+    ],
     ['leader', leader === undefined ? 'none' : `${leader.id} at ${leader.address}`],
     ['because', status.noLeaderBecause],
     ['stopped', status.stoppedBecause],
@@ -63,7 +70,20 @@ function statusText(status: AnyStatus): string {
     ['connections', String(status.connections)],
     ['databases', status.databases.join(', ') || 'none'],
   ]);
-  return `${fields}${statementsText(status)}`;
+  return `${fields}${(status.setAside ?? []).map(asideText).join('')}${statementsText(status)}`;
+}
+
+/** The folder becomes the directory of a cluster of one, with a new name: the real cluster does not talk to it. */
+function asideText({ at, path, server, why }: AsideStatus): string {
+  const folder = /^[\w/.-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
+  return `
+SET ASIDE at ${at}, because ${escaped(why)}
+These files may be the only copy of acknowledged writes. To read them as SQLite files, with a free port:
+  dqlited recover ${folder} --member ${server}=${READING_ADDRESS}
+  dqlited start --data-dir ${folder} &
+  dqlited dump --all --servers ${READING_ADDRESS} recovered
+Then stop that server, and move the folder out of the data directory. No server deletes it.
+`;
 }
 
 /** Who may use the port. */

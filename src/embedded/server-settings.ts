@@ -119,6 +119,12 @@ export interface ServerSettings {
    */
   readonly bootstrap?: boolean;
   /**
+   * Whether this server only votes and keeps the data: it serves no clients, and does not stay leader.
+   * For a small third machine beside two servers. It needs as much disk space as they do, but little memory: see [operations](operations.md#two-servers-and-a-witness).
+   * Default: `false`
+   */
+  readonly witness?: boolean;
+  /**
    * Longest time that a message between servers usually takes, in milliseconds.
    * The election timeout is 15 times as long, the pause between heartbeats 1.5 times: 3000 and 300 ms by default. After the death of a leader the next one is elected within about 5 times the latency. Give all servers the same value.
    * Default: `200`
@@ -189,6 +195,12 @@ export interface ServerSettings {
    * Default: `128MiB`
    */
   readonly maxLogSize?: number | string;
+  /**
+   * How much older log the leader keeps for a server that catches up after a snapshot, in bytes.
+   * A server that lacks more gets another snapshot. The leader keeps nothing for it while the disk is full.
+   * Default: `4GiB`
+   */
+  readonly maxCatchUpLog?: number | string;
   /**
    * Whether a server with a damaged log moves the damaged files aside and starts.
    * If not, it refuses to start. This server may lose acknowledged writes: use the setting only when other servers have them.
@@ -305,7 +317,7 @@ export interface ServerSettings {
   /**
    * Memory for pages of databases; pages that do not fit are read from the disk when somebody needs them.
    * Pages that small transactions have changed stay in memory until the next checkpoint. A write fails if they would take twice this memory. Large transactions use the disk: see [operations](operations.md#large-transactions). Besides, a server takes about 350 MiB: give less on a small machine.
-   * Default: half of the memory of the machine or the container
+   * Default: half of the memory of the machine or the container; 16 MiB on a witness
    */
   readonly memory?: number | string;
   /**

@@ -43,6 +43,8 @@ export interface Report {
   readonly list?: readonly string[] | undefined;
   /** Whether it was started with --new-cluster. */
   readonly newCluster?: boolean | undefined;
+  /** Whether it was started with --witness. */
+  readonly isWitness?: boolean | undefined;
   /** More about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
   /** See `knownFormats`. Undefined: an older version. */
@@ -61,6 +63,8 @@ export interface MemberReport {
   readonly lag?: number | undefined;
   /** The newest fingerprint of its databases. Undefined: it has none yet, or an older version. */
   readonly fingerprint?: Fingerprint | undefined;
+  /** Its data directory has files that differed from those of the cluster. */
+  readonly hasSetAside?: boolean | undefined;
 }
 
 /** Fingerprints are taken after an entry whose index is a multiple of this. So all servers take them after the same one. */
@@ -93,6 +97,7 @@ export function readReport(text: string): Report {
     leader: found.leader === undefined ? undefined : nameOf(found.leader),
     list: found.list === undefined ? undefined : arrayOf(found.list).map(textOf),
     newCluster: found.newCluster === true,
+    ...(found.isWitness === true && { isWitness: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
     refuses: optionalText(found.refuses),
     member: found.member === undefined ? undefined : memberReportOf(found.member),
@@ -100,12 +105,13 @@ export function readReport(text: string): Report {
 }
 
 function memberReportOf(value: unknown): MemberReport {
-  const { fingerprint, lag, state, unreachable } = objectOf(value);
+  const { fingerprint, hasSetAside, lag, state, unreachable } = objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
+    ...(hasSetAside === true && { hasSetAside }),
   };
 }
 

@@ -62,6 +62,8 @@ interface MeantServer {
 export const peerAbilities = {
   /** The server can say which pages of a snapshot it lacks. */
   comparesPages: 1n,
+  /** The server is a witness: it takes over no leadership. */
+  isWitness: 2n,
 };
 
 const meantServer: Kind<MeantServer> = {
@@ -195,7 +197,7 @@ export const requestTable = {
   connect: {
     type: 11,
     schemas: [0],
-    doc: 'Sent by another server, with its own id and address. Messages between servers follow on this connection. dqlited adds the name of its cluster, the id of the server that it means, and what it can do (1: it compares the pages of snapshots). C servers ignore all three.',
+    doc: 'Sent by another server, with its own id and address. Messages between servers follow on this connection. dqlited adds the name of its cluster, the id of the server that it means, and what it can do (1: it compares the pages of snapshots; 2: it is a witness). C servers ignore all three.',
     fields: { id: uint64, address: text, meant: optional(meantServer) },
   },
   add: {

@@ -1,6 +1,6 @@
 import type { Random } from '../base/random.ts';
 import type { Contact } from './contact.ts';
-import type { Change, Sender, Ticket } from './events.ts';
+import type { Change, Contradiction, Sender, Ticket } from './events.ts';
 import type { Inquiry } from './inquiry.ts';
 import type { Log } from './log.ts';
 import type { RaftOptions } from './options.ts';
@@ -25,6 +25,9 @@ export interface Core {
   /** Whether this server has let another candidate go first since it last heard a leader (`giveWay` in election.ts). */
   gaveWay: boolean;
   contact: Contact;
+  /** The newest leader that this server has been, or has followed. */
+  lastLeader: { readonly id: ServerId; readonly term: Term } | undefined;
+  contradiction: Contradiction | undefined;
   /** From the start of this server until it hears a leader, or knows that there is none. */
   inquiry: Inquiry | undefined;
   /** Limits how far messages can raise the term. */
@@ -183,7 +186,8 @@ interface Parting {
 
 /** A transfer of leadership that is not finished. */
 interface Transfer {
-  readonly ticket: Ticket;
+  /** Undefined: nobody has asked for the transfer, because this server is a witness. */
+  readonly ticket: Ticket | undefined;
   /** The server that is to become the leader: the target. */
   readonly to: ServerId;
   /** After this instant the leader sends no TimeoutNow any more. */
@@ -228,6 +232,12 @@ export function isVoter(core: Core): boolean {
   return findServer(core, core.options.id)?.role === 'voter';
 }
 
+/** Whether a member is known to be a witness. The leader learns it from the first answer of the member. */
+export function isWitness({ options, state }: Core, id: ServerId): boolean {
+  if (id === options.id) return options.isWitness;
+  return state.kind === 'leader' && state.progress.get(id)?.isWitness === true;
+}
+
 export function isSoleVoter(core: Core): boolean {
   return isVoter(core) && voters(core).length === 1;
 }
@@ -240,6 +250,7 @@ export function isSoleVoter(core: Core): boolean {
  */
 export function mayCampaign(core: Core): boolean {
   const { commitIndex, log, options } = core;
+  if (log.lastTerm < (options.leastLastTerm ?? 0)) return false;
   if (isVoter(core)) return true;
   if (log.configuration.index <= commitIndex) return false;
   return formerServer(core, options.id)?.role === 'voter';
@@ -312,5 +323,5 @@ function abandon(core: Core, leader: Leader): void {
     core.outbox.refuse(ticket, 'leadershipLost');
   }
   if (change !== undefined) core.outbox.refuse(change.ticket, 'serverLeadershipLost');
-  if (transfer !== undefined) core.outbox.done(transfer.ticket, core.appliedIndex);
+  if (transfer?.ticket !== undefined) core.outbox.done(transfer.ticket, core.appliedIndex);
 }

@@ -214,5 +214,9 @@ export function describeTransition(transition: Transition): string {
   const space = `${lacksSpace ? ' no-space' : ''}${refusesWrites ? ' refuses-writes' : ''}${shouldHandOver ? ' should-hand-over' : ''}`;
   const flags = `${ready ? ' ready' : ''}${transferring ? ' transferring' : ''}${space}`;
   const who = leader === undefined ? 'none' : leader.id;
-  return `now ${state} term=${term} leader=${who}${flags} members: ${describeConfiguration(configuration)}`;
+  const now = `now ${state} term=${term} leader=${who}${flags} members: ${describeConfiguration(configuration)}`;
+  const { contradiction } = transition;
+  return contradiction === undefined
+    ? now
+    : `${now}; withdraws from ${contradiction.leader}: ${contradiction.why}`;
 }

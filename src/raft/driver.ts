@@ -20,7 +20,16 @@ import type { RaftOptions } from './options.ts';
 import type { RaftStore, StateMachine, Transport, TransportEvents } from './ports.ts';
 import { Raft } from './raft.ts';
 import type { RaftStatus } from './status.ts';
-import type { Entry, Index, Instant, ServerId, Snapshot, SnapshotMeta, Term } from './types.ts';
+import type {
+  Entry,
+  EntryName,
+  Index,
+  Instant,
+  ServerId,
+  Snapshot,
+  SnapshotMeta,
+  Term,
+} from './types.ts';
 
 /** Everything that a driver needs from outside. */
 export interface DriverParts {
@@ -50,6 +59,8 @@ export interface DriverParts {
   readonly machineHasRoom?: (() => Promise<void>) | undefined;
   /** Called when the disk has failed. The process must end, because later writes to this disk cannot be trusted. */
   readonly fatal: (error: unknown) => void;
+  /** Called with the newest committed entry when the machine has got it. */
+  readonly onApplied?: ((entry: EntryName) => void) | undefined;
   /** Called for each event, before its effects are carried out. For the trace. */
   readonly onStep?: ((event: Event, effects: Effects) => void) | undefined;
 }
@@ -258,9 +269,11 @@ export class Driver implements TransportEvents {
       for (const settlement of effects.settle) onSettle(settlement);
       this.#changed(transition);
     }
-    if (apply.length > 0) {
+    const newest = apply.at(-1);
+    if (newest !== undefined) {
       for (const { entry } of apply) this.#appliedBytes += entry.data.length;
       machine.apply(apply);
+      this.#parts.onApplied?.(newest.entry);
     }
     if (!hearsFirst) for (const settlement of effects.settle) onSettle(settlement);
     if (effects.takeSnapshot !== undefined) {
@@ -334,7 +347,7 @@ export class Driver implements TransportEvents {
     let taken: SnapshotMeta | undefined;
     let sizeBytes = 0;
     try {
-      sizeBytes = await store.writeSnapshot({ meta, data });
+      sizeBytes = await store.writeSnapshot({ meta, data, neededFrom: this.#raft?.neededFrom });
       taken = meta;
     } catch (error) {
       logger.warn({ err: error, index: meta.index }, 'snapshot could not be written');

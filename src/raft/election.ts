@@ -224,6 +224,7 @@ function followsLeader(core: Core): boolean {
  */
 function isUpToDate(core: Core, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
   const { lastIndex, lastTerm } = core.log;
+  if (candidate.lastTerm < (core.options.leastLastTerm ?? 0)) return false;
   if (candidate.lastTerm !== lastTerm) return candidate.lastTerm > lastTerm;
   return candidate.lastIndex >= lastIndex;
 }
@@ -265,7 +266,7 @@ export function onRequestVoteResult(core: Core, from: Sender, message: RequestVo
  *
  * The log of this server must end exactly like that of the leader. The last entries need not be on the disk yet: this
  * server's vote and its requests for votes leave after them. A TimeoutNow that may be old is ignored, because the
- * leader may have given up the transfer.
+ * leader may have given up the transfer. A witness never obeys: only C servers and older versions ask it.
  */
 export function onTimeoutNow(core: Core, from: Sender, message: TimeoutNow): void {
   const { log, state } = core;
@@ -274,7 +275,7 @@ export function onTimeoutNow(core: Core, from: Sender, message: TimeoutNow): voi
     return;
   }
   if (message.term < currentTerm(core) || state.kind !== 'follower') return;
-  if (state.leader?.id !== from.id || !isVoter(core)) return;
+  if (state.leader?.id !== from.id || !isVoter(core) || core.options.isWitness) return;
   if (message.lastIndex !== log.lastIndex || message.lastTerm !== log.lastTerm) return;
   if (!isInTouch(core)) return;
   startElection(core, true);

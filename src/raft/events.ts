@@ -121,6 +121,16 @@ export type Event =
 export interface Sender {
   readonly id: ServerId;
   readonly address: string;
+  /** See `RaftOptions.isWitness`. C servers and older versions are never witnesses. */
+  readonly isWitness?: boolean | undefined;
+}
+
+/** A leader has a history that this server cannot follow: see contradiction.ts. */
+export interface Contradiction {
+  /** The address and the term of that leader. */
+  readonly leader: string;
+  readonly term: Term;
+  readonly why: string;
 }
 
 /** What the driver has to do after one event. It carries out the parts in this order, and makes no decisions itself. */
@@ -208,7 +218,7 @@ export type Settlement =
 export interface Transition {
   readonly state: 'follower' | 'preCandidate' | 'candidate' | 'leader';
   readonly term: Term;
-  readonly leader: { readonly id: ServerId; readonly address: string } | undefined;
+  readonly leader: Sender | undefined;
   /** This server is the leader, and the state machine has got the first entry of the term. Reads and writes may start. */
   readonly ready: boolean;
   /** This server is the leader and transfers its leadership. It refuses new writes and changes. */
@@ -222,5 +232,9 @@ export interface Transition {
    * the leader.
    */
   readonly shouldHandOver?: true;
+  /** This server executes no SQL, whether it leads or follows. */
+  readonly isWitness?: true;
+  /** This server takes no more part in the cluster. */
+  readonly contradiction?: Contradiction;
   readonly configuration: Configuration;
 }

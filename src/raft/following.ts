@@ -1,6 +1,7 @@
 import { WireError } from '../base/errors.ts';
 import { decodeConfiguration } from '../protocol/configuration.ts';
 import { noteContact } from './contact.ts';
+import { contradictionIn, isSecondLeader, withdraw } from './contradiction.ts';
 import { after, becomeFollower, type Core, currentTerm } from './core.ts';
 import type { Sender, Ticket } from './events.ts';
 import type { AppendEntries, InstallSnapshot } from './messages.ts';
@@ -17,17 +18,13 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
     answer(core, from, message.prevIndex, core.log.lastIndex, 0);
     return;
   }
-  const wrong = flaw(core, message);
-  if (wrong !== undefined) {
-    core.outbox.ignore(from, wrong);
-    return;
-  }
+  if (!mayFollow(core, from, message)) return;
   const { electionTimeoutMs, promiseMs } = core.options;
   follow(core, from, message.term, message.hasShortLease ? promiseMs : electionTimeoutMs);
   core.leaderCommit = message.leaderCommit;
   const { log } = core;
   const { prevIndex, prevTerm, round } = message;
-  // Every later leader has all entries that are committed here, so these entries need no comparison.
+  // Every later leader has all entries that are committed here, and `mayFollow` has compared them.
   if (prevIndex > core.commitIndex && log.termAt(prevIndex) !== prevTerm) {
     answer(core, from, prevIndex, log.agreeableIndex(prevIndex, prevTerm), round);
     return;
@@ -58,18 +55,36 @@ function withoutNewCommands(
   return first === -1 ? entries : entries.slice(0, first);
 }
 
+/** Whether this server may accept a message of a leader whose term is not old. If not, it has ignored the message, or has withdrawn. */
+function mayFollow(core: Core, from: Sender, message: AppendEntries | InstallSnapshot): boolean {
+  const wrong = flaw(core, from, message);
+  if (wrong !== undefined) {
+    core.outbox.ignore(from, wrong);
+    return false;
+  }
+  const why = contradictionIn(core, from, message);
+  if (why !== undefined) {
+    withdraw(core, { leader: from.address, term: message.term, why });
+    return false;
+  }
+  core.lastLeader = { id: from.id, term: message.term };
+  return true;
+}
+
 /** Why a correct leader would never send this message; undefined if the message is correct. */
-function flaw(core: Core, message: AppendEntries): string | undefined {
-  if (core.state.kind === 'leader' && message.term === currentTerm(core)) {
-    return 'another leader in our own term';
+function flaw(
+  core: Core,
+  from: Sender,
+  message: AppendEntries | InstallSnapshot,
+): string | undefined {
+  if (isSecondLeader(core, from, message)) return 'another leader in our own term';
+  if (message.kind === 'installSnapshot') {
+    const isLater = message.snapshot.meta.term > message.term;
+    return isLater ? 'a snapshot of a later term than its leader' : undefined;
   }
   for (const [offset, entry] of message.entries.entries()) {
     if (entry.index !== message.prevIndex + 1 + offset) return 'entries without order';
     if (entry.term > message.term) return 'an entry of a later term than its leader';
-    const known = core.log.termAt(entry.index);
-    if (entry.index <= core.commitIndex && known !== undefined && known !== entry.term) {
-      return 'an entry that contradicts a committed one';
-    }
     if (entry.type === 'change' && !isConfiguration(entry)) return 'an undecodable configuration';
   }
   return undefined;
@@ -187,13 +202,8 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
     answer(core, from, index, log.lastIndex, 0);
     return;
   }
-  const leads = core.state.kind === 'leader' && term === currentTerm(core);
-  if (leads || snapshot.meta.term > term) {
+  if (!mayFollow(core, from, message)) {
     outbox.discard(snapshot);
-    const wrong = leads
-      ? 'another leader in our own term'
-      : 'a snapshot of a later term than its leader';
-    outbox.ignore(from, wrong);
     return;
   }
   follow(core, from, term);

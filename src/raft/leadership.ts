@@ -26,11 +26,12 @@ export function becomeLeader(core: Core): void {
   for (const server of servers(core)) {
     if (server.id !== core.options.id) progress.set(server.id, new Progress(next, core.now));
   }
-  const { id } = core.options;
+  const { id, isWitness } = core.options;
+  core.lastLeader = { id, term: currentTerm(core) };
   const member = findServer(core, id) ?? formerServer(core, id);
   core.state = {
     kind: 'leader',
-    self: { id, address: member?.address ?? '' },
+    self: { id, address: member?.address ?? '', ...(isWitness && { isWitness }) },
     progress,
     rounds: new Rounds(),
     barrierIndex: next,

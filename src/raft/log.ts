@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import { decodeConfiguration } from '../protocol/configuration.ts';
 import type { PagesInLog } from '../protocol/part-in-log.ts';
 import { isPart, type ReleasedEntry, released, sizeOf } from '../protocol/released-entry.ts';
-import type { Configuration, Entry, Index, SnapshotMeta, Term } from './types.ts';
+import type { Configuration, Entry, EntryName, Index, SnapshotMeta, Term } from './types.ts';
 
 /** A configuration, and the index of its entry. The index is 0 when the log has no configuration yet. */
 export interface ConfigurationAt {
@@ -19,6 +19,8 @@ export interface PartOnDisk {
 }
 
 const zero = 0 as Index;
+/** How many terms `Log.termStarts` has at most. */
+const mostTermStarts = 64;
 const nothing: ConfigurationAt = { index: zero, configuration: { servers: [] } };
 
 /**
@@ -32,6 +34,9 @@ export class Log {
   #firstIndex = 1;
   #snapshot: SnapshotMeta | undefined;
   #configurations: ConfigurationAt[] = [nothing];
+  #termStarts: EntryName[] = [];
+  /** The entry before the log, if it is the last one of a follower that catches up. */
+  #needed: EntryName | undefined;
   #durableIndex = zero;
   /** The writes that are not on the disk yet. When a write is, all entries up to its `lastIndex` are too. */
   readonly #writes: { write: number; lastIndex: Index }[] = [];
@@ -98,6 +103,11 @@ export class Log {
     return this.#lastPartIndex;
   }
 
+  /** The oldest entry of each of the last terms that this log has had since the start, also if a snapshot has taken its place. */
+  get termStarts(): readonly EntryName[] {
+    return this.#termStarts;
+  }
+
   /** All entries up to this index are on the disk. */
   get durableIndex(): Index {
     return this.#durableIndex;
@@ -118,13 +128,15 @@ export class Log {
     const entry = this.#entries[index - this.#firstIndex];
     if (entry !== undefined) return entry.term;
     if (index === 0) return 0 as Term;
+    if (index === this.#needed?.index) return this.#needed.term;
     return index === this.#snapshot?.index ? this.#snapshot.term : undefined;
   }
 
   /** The data size of the entries from `index` on. */
   bytesFrom(index: Index): number {
     let bytes = 0;
-    for (const entry of this.#entries.slice(index - this.#firstIndex)) bytes += sizeOf(entry);
+    for (const entry of this.#entries.slice(Math.max(0, index - this.#firstIndex)))
+      bytes += sizeOf(entry);
     return bytes;
   }
 
@@ -189,6 +201,10 @@ export class Log {
   #add(entry: Entry | ReleasedEntry): void {
     assert(entry.index === this.lastIndex + 1, 'the log has no gaps');
     this.#entries.push(entry);
+    const { index, term } = entry;
+    if (term !== this.#termStarts.at(-1)?.term) {
+      this.#termStarts = [...this.#termStarts.slice(1 - mostTermStarts), { index, term }];
+    }
     this.#memoryBytes += entry.data?.length ?? 0;
     if (entry.index > this.snapshotIndex) this.#bytesBehindSnapshot += sizeOf(entry);
     if (isPart(entry)) this.#lastPartIndex = entry.index;
@@ -216,6 +232,7 @@ export class Log {
       this.#lastPartIndex = this.#entries.findLast(isPart)?.index ?? zero;
     }
     this.#configurations = this.#configurations.filter((at) => at.index <= last);
+    this.#termStarts = this.#termStarts.filter((start) => start.index <= last);
     this.#durableIndex = Math.min(this.#durableIndex, last) as Index;
     for (const write of this.#writes) write.lastIndex = Math.min(write.lastIndex, last) as Index;
   }
@@ -223,6 +240,8 @@ export class Log {
   /** Replaces the whole log by a snapshot of the leader. */
   resetTo(meta: SnapshotMeta): void {
     this.#entries = [];
+    this.#termStarts = [];
+    this.#needed = undefined;
     this.#lastPartIndex = zero;
     this.#bytesBehindSnapshot = 0;
     this.#firstIndex = meta.index + 1;
@@ -237,9 +256,9 @@ export class Log {
 
   /**
    * Must be called when a snapshot of this server is on the disk. Of the entries that the snapshot covers, only the
-   * last `trailing` stay in this log, with at most `trailingBytes`.
+   * last `trailing` stay in this log, with at most `trailingBytes`, and those from `neededFrom` on.
    */
-  compact(meta: SnapshotMeta, trailing: number, trailingBytes: number): void {
+  compact(meta: SnapshotMeta, trailing: number, trailingBytes: number, neededFrom?: Index): void {
     const covered = Math.max(0, meta.index + 1 - this.#firstIndex);
     let bytes = 0;
     let keep = 0;
@@ -248,6 +267,11 @@ export class Log {
       bytes += entry === undefined ? 0 : sizeOf(entry);
       if (bytes > trailingBytes) break;
     }
+    if (neededFrom !== undefined)
+      keep = Math.max(keep, Math.min(covered, meta.index + 1 - neededFrom));
+    const isBefore = neededFrom !== undefined && neededFrom < this.#firstIndex;
+    const term = isBefore ? this.termAt(neededFrom) : undefined;
+    this.#needed = isBefore && term !== undefined ? { index: neededFrom, term } : undefined;
     this.#snapshot = meta;
     this.#removeFirst(covered - keep);
     this.#bytesBehindSnapshot = 0;

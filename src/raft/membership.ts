@@ -7,6 +7,7 @@ import {
   currentTerm,
   findServer,
   isVoter,
+  isWitness,
   type Leader,
   type PendingChange,
   servers,
@@ -77,14 +78,19 @@ function flaw(core: Core, change: Change): ErrorName | undefined {
     case 'replace':
       if (member === undefined) return 'badServerId';
       if (findServer(core, change.by) !== undefined) return 'duplicateServerId';
-      return isLastVoter(core, member) ? 'lastVoter' : undefined;
+      // Witnesses may be the only voters for a while: their leader promotes the new server.
+      return member.role === 'voter' && voters(core).length === 1 ? 'lastVoter' : undefined;
     case 'move':
       return member === undefined ? 'badServerId' : undefined;
   }
 }
 
+/** Witnesses alone could elect a leader, but no leader that serves clients. */
 function isLastVoter(core: Core, server: Server): boolean {
-  return server.role === 'voter' && voters(core).length === 1;
+  if (server.role !== 'voter') return false;
+  const others = voters(core).filter(({ id }) => id !== server.id);
+  if (isWitness(core, server.id)) return others.length === 0;
+  return others.every(({ id }) => isWitness(core, id));
 }
 
 /** Continues the unfinished change as far as possible. */
@@ -190,7 +196,7 @@ function append(core: Core, leader: Leader, pending: PendingChange): void {
   pending.phase = 'appended';
   const own = findServer(core, core.options.id);
   if (own !== undefined && own.address !== leader.self.address) {
-    leader.self = { id: own.id, address: own.address };
+    leader.self = { ...leader.self, address: own.address };
   }
   if (server !== undefined && server.id !== core.options.id && isLeaving(core, server)) {
     const deadline = after(core.now, core.options.electionTimeoutMs);

@@ -1,8 +1,17 @@
-import type { ServerId } from './types.ts';
+import type { EntryName, ServerId, Term } from './types.ts';
 
 /** The settings of Raft. */
 export interface RaftOptions {
   readonly id: ServerId;
+  /** This server votes and keeps the log, but leads only until it can hand over to a voter that is no witness (transfer.ts). */
+  readonly isWitness: boolean;
+  /** An entry that was committed before this start. It only serves to notice a contradiction (contradiction.ts). */
+  readonly committedBefore?: EntryName | undefined;
+  /**
+   * This server has given up its log for that of the leader of this term. It may have helped to commit the entries that both logs share, and
+   * every log that has an entry of this term or a later one has them. So it helps no other log to win an election.
+   */
+  readonly leastLastTerm?: Term | undefined;
   /**
    * The election timeout: an election starts at the earliest when the leader has been silent for this time. The exact
    * time is random, between one and two election timeouts. Only when the connection from the leader has broken, it is
@@ -30,6 +39,8 @@ export interface RaftOptions {
   readonly snapshotTrailing: number;
   /** The most data that these entries may have. */
   readonly snapshotTrailingBytes: number;
+  /** Beyond that, the leader keeps at most this much of the log for a follower that catches up after a snapshot. */
+  readonly catchUpBytes: number;
   /**
    * Entries that are on the disk and applied leave the memory, the oldest first, when the log in memory has more data than this. A
    * follower that needs one gets it from the disk.
@@ -59,6 +70,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
   const electionTimeoutMs = given.electionTimeoutMs ?? 3000;
   const promiseMs = given.promiseMs ?? electionTimeoutMs;
   return {
+    isWitness: false,
     electionTimeoutMs,
     promiseMs,
     heartbeatMs: electionTimeoutMs / 10,
@@ -69,6 +81,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
     snapshotThresholdBytes: 128 << 20,
     snapshotTrailing: 8192,
     snapshotTrailingBytes: 128 << 20,
+    catchUpBytes: 4 * 1024 ** 3,
     logMemoryBytes: 64 << 20,
     snapshotTimeoutMs: 30_000,
     maxMessageBytes: 1 << 20,

@@ -42,6 +42,12 @@ export interface OwnPages {
 export type ArrivingContent =
   AsyncIterable<Uint8Array> | ((own: readonly OwnPages[]) => AsyncIterable<Uint8Array>);
 
+/** A snapshot of the state machine of this server. */
+export interface OwnSnapshot extends Snapshot {
+  /** A follower still needs the log from this entry on. The store keeps it unless the disk gets full. */
+  readonly neededFrom?: Index | undefined;
+}
+
 /** Stores the log, the vote and the snapshots on a disk. */
 export interface RaftStore {
   /**
@@ -61,7 +67,7 @@ export interface RaftStore {
    * Writes a snapshot of the state machine, and removes old files of the log. `persist` can be called meanwhile. Resolves to the
    * number of bytes that it had to write: after a large one, the next snapshot can wait.
    */
-  writeSnapshot(snapshot: Snapshot): Promise<number>;
+  writeSnapshot(snapshot: OwnSnapshot): Promise<number>;
   /**
    * Reads entries that are on the disk, from `from` on, until it has `bytes` of data or the log ends. There may be more than `bytes`, or
    * fewer than the log has. None: the disk does not have the entry `from` any more.

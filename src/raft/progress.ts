@@ -31,11 +31,14 @@ export class Progress {
   contactAt = never;
   /** False after the connection to the follower has broken, until the follower answers again. */
   reachable = true;
-  /**
-   * The follower has refused entries that it had acknowledged before. So its data directory was emptied, or replaced by
-   * an old copy.
-   */
-  lostLog = false;
+  /** The last answer of the follower has refused entries that it had acknowledged before. The answer may be an old one. */
+  refusesAcknowledged = false;
+  /** The follower has lost entries during this leadership: its data directory was emptied, or replaced by an old copy. */
+  wentBack = false;
+  /** The newest entry that the follower had when it last refused a message. */
+  toldIndex = 0 as Index;
+  /** See `RaftOptions.isWitness`. False until the follower has answered. */
+  isWitness = false;
   /** The disk of the follower is full, so it accepts no commands. */
   lacksSpace = false;
   /** The answers of the follower have round numbers. Those of C servers have none. */
@@ -52,6 +55,11 @@ export class Progress {
   /** In `snapshot`: the last entry that the snapshot covers, and until when the leader waits for the answer. */
   snapshotIndex = 0 as Index;
   snapshotDeadline = never;
+  /**
+   * When the last snapshot for the follower had left; Infinity while it leaves. Undefined: the follower got none, or has caught up since
+   * (`neededFrom` in snapshots.ts).
+   */
+  shippedAt: Instant | undefined;
   /**
    * The average time from sending an entry until the leader knows that it is on the follower's disk; undefined before
    * the first answer.
@@ -89,7 +97,8 @@ export class Progress {
    */
   look(now: Instant, lastIndex: Index): void {
     const getsOn = this.match >= this.#lookedLastIndex || this.match > this.#lookedMatch;
-    if (getsOn && !this.lostLog && this.heardAt >= this.#lookedAt) this.followedAt = now;
+    if (getsOn && !this.refusesAcknowledged && this.heardAt >= this.#lookedAt)
+      this.followedAt = now;
     this.#lookedAt = now;
     this.#lookedMatch = this.match;
     this.#lookedLastIndex = lastIndex;
@@ -115,6 +124,15 @@ export class Progress {
     this.probeEnd = (this.next - 1) as Index;
   }
 
+  /** The follower does not have the entries up to `match` any more. The leader finds out again which ones it has. */
+  forgetMatch(): void {
+    this.becomeProbe();
+    this.match = 0 as Index;
+    this.#lookedMatch = 0;
+    this.refusesAcknowledged = false;
+    this.wentBack = true;
+  }
+
   /** The disk of the follower is full. The leader sends one entry with each heartbeat, until the follower has space again. */
   awaitSpace(lastIndex: Index): void {
     this.becomeProbe();
@@ -134,6 +152,7 @@ export class Progress {
     this.state = 'snapshot';
     this.snapshotIndex = index;
     this.snapshotDeadline = deadline;
+    this.shippedAt = Number.POSITIVE_INFINITY as Instant;
     this.probeEnd = undefined;
     this.#forgetInflight();
   }

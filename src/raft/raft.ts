@@ -46,11 +46,17 @@ import {
   onAppendEntriesResult,
   replicate,
 } from './replication.ts';
-import { expireSnapshots, onSnapshotShipped, onSnapshotTaken, takeWhenDue } from './snapshots.ts';
+import {
+  expireSnapshots,
+  neededFrom,
+  onSnapshotShipped,
+  onSnapshotTaken,
+  takeWhenDue,
+} from './snapshots.ts';
 import { spaceIn } from './space.ts';
 import { type RaftStatus, statusOf } from './status.ts';
 import { isCredible } from './terms.ts';
-import { advanceTransfer, onTransfer } from './transfer.ts';
+import { advanceTransfer, handOverAsWitness, onTransfer } from './transfer.ts';
 import type { Entry, Index, Instant, SnapshotMeta, Term, Vote } from './types.ts';
 import { UnfinishedTransactions } from './unfinished.ts';
 
@@ -109,6 +115,8 @@ export class Raft {
       },
       gaveWay: false,
       contact: noContact(),
+      lastLeader: undefined,
+      contradiction: undefined,
       inquiry: isNew ? undefined : newInquiry(now, options, random),
       termRise: { from: vote.term, since: now },
       leaderCommit: 0 as Index,
@@ -121,7 +129,11 @@ export class Raft {
       lacksSpace: false,
       durableWrite: 0,
       snapshots: {
-        ...{ taking: false, retryAt: 0 as Index, sizeBytes: 0, wanted: false, replaces: false },
+        taking: false,
+        retryAt: 0 as Index,
+        sizeBytes: 0,
+        wanted: false,
+        replaces: false,
         unfinished: new UnfinishedTransactions(),
       },
     };
@@ -155,6 +167,11 @@ export class Raft {
   /** The newest snapshot. It may still be on its way to the disk. */
   get snapshot(): SnapshotMeta | undefined {
     return this.#core.log.snapshot;
+  }
+
+  /** See `neededFrom`. */
+  get neededFrom(): Index | undefined {
+    return neededFrom(this.#core);
   }
 
   /** See `committedFrom`. */
@@ -194,6 +211,7 @@ export class Raft {
       before.lacksSpace === now.lacksSpace &&
       before.refusesWrites === now.refusesWrites &&
       before.shouldHandOver === now.shouldHandOver &&
+      before.contradiction === now.contradiction &&
       before.configuration === now.configuration
     ) {
       return undefined;
@@ -269,7 +287,8 @@ function handle(core: Core, event: Event): void {
       onSnapshotShipped(core, event.to, event.whole);
       return;
     case 'snapshotArriving':
-      if (isCredible(core, event.term)) onSnapshotArriving(core, event.from, event.term);
+      if (core.contradiction === undefined && isCredible(core, event.term))
+        onSnapshotArriving(core, event.from, event.term);
       return;
     case 'entriesRead':
       onEntriesRead(core, event);
@@ -316,8 +335,9 @@ function receive(core: Core, from: Sender, message: PeerMessage): void {
   }
 }
 
-/** Why a correct server would never send this message; undefined if the message may be handled. */
+/** Why this message is ignored; undefined if it may be handled. */
 function flaw(core: Core, from: Sender, message: PeerMessage): string | undefined {
+  if (core.contradiction !== undefined) return 'this server has another history than its cluster';
   if (from.id === core.options.id) return 'a peer with our own id';
   if (!isCredible(core, message.term)) return 'a term that is too far ahead of ours';
   return undefined;
@@ -325,7 +345,8 @@ function flaw(core: Core, from: Sender, message: PeerMessage): string | undefine
 
 function onPropose(core: Core, event: Extract<Event, { type: 'propose' }>): void {
   const { state } = core;
-  const leads = state.kind === 'leader' && event.term === currentTerm(core);
+  const leads =
+    state.kind === 'leader' && event.term === currentTerm(core) && !core.options.isWitness;
   // Proposals are accepted during a transfer of leadership. The main thread may not know of the transfer yet, and its
   // next proposals depend on these. When it knows, it stops proposing (raft-consensus.ts).
   for (const { ticket, command } of event.proposals) {
@@ -346,6 +367,7 @@ function settle(core: Core): void {
 }
 
 function lead(core: Core, leader: Leader): void {
+  if (core.options.isWitness) handOverAsWitness(core, leader);
   const due = beat(core, leader);
   if (due && !checkQuorum(core, leader)) return;
   expireSnapshots(core, leader);
@@ -371,8 +393,16 @@ function transitionOf(core: Core): Transition {
     transferring: state.kind === 'leader' && state.transfer !== undefined,
     configuration: core.log.configuration.configuration,
   };
+  const { contradiction, options } = core;
   const isFull = core.lacksSpace || (state.kind === 'leader' && state.heardOfFullDisk);
-  return isFull ? { ...transition, ...spaceIn(core) } : transition;
+  // This runs for every event, and a copy of the object takes time.
+  if (!isFull && !options.isWitness && contradiction === undefined) return transition;
+  return {
+    ...transition,
+    ...(isFull && spaceIn(core)),
+    ...(options.isWitness && { isWitness: true }),
+    ...(contradiction && { contradiction }),
+  };
 }
 
 /**
@@ -384,5 +414,7 @@ function leaderOf(core: Core): Sender | undefined {
   if (state.kind === 'leader') return state.self;
   const sender = state.kind === 'follower' && !state.suspected ? state.leader : undefined;
   const member = sender && findServer(core, sender.id);
-  return member === undefined ? sender : { id: member.id, address: member.address };
+  if (sender === undefined || member === undefined || member.address === sender.address)
+    return sender;
+  return { ...sender, address: member.address };
 }

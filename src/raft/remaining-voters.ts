@@ -38,7 +38,7 @@ function takesVote(core: Core, change: Change): boolean {
 function isReady(core: Core, leader: Leader, pending: PendingChange, { id }: Server): boolean {
   if (id === core.options.id) return true;
   const progress = leader.progress.get(id);
-  if (progress === undefined || progress.lostLog) return false;
+  if (progress === undefined || progress.refusesAcknowledged) return false;
   return answered(leader, pending, id) && progress.match >= pending.askedIndex;
 }
 
@@ -54,12 +54,10 @@ function mayAnswer(core: Core, leader: Leader, pending: PendingChange, { id }: S
   return !silent && core.now < after(pending.askedAt, electionTimeoutMs);
 }
 
-/** What the operator can do first: start servers, or replace those that have lost their log, or wait for the others. */
+/** What the operator can do first: start servers, or wait for the others. */
 function advice(leader: Leader, pending: PendingChange, missing: readonly Server[]): string {
   const down = missing.filter(({ id }) => !answered(leader, pending, id));
-  const lost = missing.filter(({ id }) => leader.progress.get(id)?.lostLog);
   if (down.length > 0) return `start ${named(down)} first, or use --force`;
-  if (lost.length > 0) return `its log is lost: replace ${named(lost)} first, or use --force`;
   return `let ${named(missing)} catch up first, or use --force`;
 }
 

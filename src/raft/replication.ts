@@ -83,7 +83,9 @@ function sendEntries(core: Core, leader: Leader, server: Server, progress: Progr
   const { log, options } = core;
   if (progress.next > log.lastIndex || progress.state === 'snapshot') return false;
   if (!hasEntries(core, progress.next)) {
-    if (!progress.lacksSpace) shipSnapshot(core, leader, server, progress);
+    if (!progress.lacksSpace && shipSnapshot(core, leader, server, progress)) {
+      showHistory(core, leader, server, progress);
+    }
     return false;
   }
   if (!progress.hasRoom(options)) return false;
@@ -98,6 +100,22 @@ function sendEntries(core: Core, leader: Leader, server: Server, progress: Progr
   if (progress.state === 'probe') progress.probeEnd = lastIndex;
   else progress.addInflight(lastIndex, bytesOf(entries), core.now);
   return true;
+}
+
+/** How many entries `showHistory` names at most. */
+const mostShownTerms = 4;
+
+/**
+ * A snapshot replaces the log of the follower, and does not tell which entries it was made of. So the leader first names the entries with which
+ * its last terms began, as far as the follower has entries there. A follower with another history notices it (contradiction.ts), and keeps its log.
+ */
+function showHistory(core: Core, leader: Leader, server: Server, progress: Progress): void {
+  if (!progress.echoes) return;
+  const { match, toldIndex } = progress;
+  const starts = core.log.termStarts.filter(({ index }) => index > match && index <= toldIndex);
+  for (const { index, term } of starts.slice(-mostShownTerms)) {
+    send(core, leader, server, progress, (index + 1) as Index, [], term);
+  }
 }
 
 function bytesOf(entries: readonly Entry[]): number {
@@ -149,9 +167,9 @@ function send(
   progress: Progress,
   next: Index,
   entries: readonly Entry[],
+  prevTerm = core.log.termAt((next - 1) as Index) ?? (0 as Term),
 ): void {
   const prevIndex = (next - 1) as Index;
-  const prevTerm = core.log.termAt(prevIndex) ?? (0 as Term);
   // Do not give a commit index after the last entry of this message. The follower may have other entries there, from an
   // earlier leader. C servers would take them for committed.
   const leaderCommit = Math.min(core.commitIndex, prevIndex + entries.length) as Index;
@@ -195,7 +213,11 @@ export function onAppendEntriesResult(
   if (progress === undefined) return;
   progress.lacksSpace = message.lacksSpace;
   if (message.lacksSpace) leader.heardOfFullDisk = true;
-  progress.lostLog = message.rejected > 0 && message.rejected <= progress.match;
+  progress.isWitness = from.isWitness === true;
+  // One such answer may have been overtaken. To forget `match` is always safe: it only costs messages.
+  const refusesAcknowledged = message.rejected > 0 && message.rejected <= progress.match;
+  if (refusesAcknowledged && progress.refusesAcknowledged) progress.forgetMatch();
+  else progress.refusesAcknowledged = refusesAcknowledged;
   if (leader.transfer?.to === from.id) leader.transfer.answered = true;
   if (message.rejected === 0) accepted(core, leader, progress, message);
   else rejected(core, progress, message);
@@ -247,6 +269,7 @@ function vouchedFor(progress: Progress): number {
 function rejected(core: Core, progress: Progress, message: AppendEntriesResult): void {
   // While the follower installs a snapshot it refuses all heartbeats. If the snapshot fails, `expireSnapshots` notices it.
   if (progress.state === 'snapshot') return;
+  progress.toldIndex = message.lastIndex;
   if (message.rejected <= progress.match) return;
   if (progress.state === 'pipeline') {
     progress.becomeProbe();

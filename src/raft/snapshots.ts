@@ -74,22 +74,57 @@ export function onSnapshotTaken(core: Core, meta: SnapshotMeta | undefined, size
     const pause = Math.max(1, Math.ceil(options.snapshotThreshold / 4));
     snapshots.retryAt = (core.appliedIndex + pause) as Index;
   } else if (meta.index > log.snapshotIndex) {
-    log.compact(meta, options.snapshotTrailing, options.snapshotTrailingBytes);
+    log.compact(meta, options.snapshotTrailing, options.snapshotTrailingBytes, neededFrom(core));
+    endCatchUps(core, meta);
+  }
+}
+
+/**
+ * The oldest entry that the leader keeps for followers that have got a snapshot, and still catch up. Under heavy writes the next snapshot comes
+ * before they have the last one. Without these entries they would get one snapshot after the other. Undefined: nobody needs old entries.
+ */
+export function neededFrom(core: Core): Index | undefined {
+  const { lacksSpace, log, now, options, state } = core;
+  if (state.kind !== 'leader' || lacksSpace) return undefined;
+  let oldest: Index | undefined;
+  for (const { heardAt, match, shippedAt, snapshotIndex } of state.progress.values()) {
+    if (shippedAt === undefined) continue;
+    if (now >= Math.max(heardAt, shippedAt) + options.snapshotTimeoutMs) continue;
+    // The next message names the term of the last entry that the follower has.
+    const from = Math.max(match, snapshotIndex) as Index;
+    if (from < log.firstIndex - 1) continue;
+    if (from < (oldest ?? Number.POSITIVE_INFINITY) && log.bytesFrom(from) <= options.catchUpBytes)
+      oldest = from;
+  }
+  return oldest;
+}
+
+/** A follower that has all entries of a new snapshot is like any other. */
+function endCatchUps({ state }: Core, meta: SnapshotMeta): void {
+  if (state.kind !== 'leader') return;
+  for (const progress of state.progress.values()) {
+    if (progress.match >= meta.index) progress.shippedAt = undefined;
   }
 }
 
 /**
  * Sends the newest snapshot to a follower that needs entries which the leader does not have any more. Only if the
- * follower answers.
+ * follower answers. Returns whether the snapshot leaves.
  */
-export function shipSnapshot(core: Core, leader: Leader, server: Server, progress: Progress): void {
+export function shipSnapshot(
+  core: Core,
+  leader: Leader,
+  server: Server,
+  progress: Progress,
+): boolean {
   const { log, options, outbox } = core;
   const meta = log.snapshot;
   const silentSince = after(progress.heardAt, options.electionTimeoutMs);
-  if (meta === undefined || core.now >= silentSince || !progress.reachable) return;
-  if (!outbox.shipSnapshot(server, currentTerm(core), meta)) return;
+  if (meta === undefined || core.now >= silentSince || !progress.reachable) return false;
+  if (!outbox.shipSnapshot(server, currentTerm(core), meta)) return false;
   progress.becomeSnapshot(meta.index, after(core.now, options.snapshotTimeoutMs));
   progress.sent(core.now, leader.rounds.current);
+  return true;
 }
 
 /**
@@ -98,7 +133,9 @@ export function shipSnapshot(core: Core, leader: Leader, server: Server, progres
  */
 export function onSnapshotShipped(core: Core, to: ServerId, whole: boolean): void {
   const progress = core.state.kind === 'leader' ? core.state.progress.get(to) : undefined;
-  if (progress?.state !== 'snapshot') return;
+  if (progress === undefined) return;
+  progress.shippedAt = whole ? core.now : undefined;
+  if (progress.state !== 'snapshot') return;
   if (whole) progress.snapshotDeadline = after(core.now, core.options.snapshotTimeoutMs);
   else progress.snapshotDeadline = core.now;
 }

@@ -42,7 +42,8 @@ export interface PeerStatus {
   readonly next: Index;
   readonly heardAt: Instant;
   readonly followedAt: Instant;
-  readonly lostLog: boolean;
+  readonly wentBack: boolean;
+  readonly isWitness: boolean;
   readonly answerMs: number | undefined;
   readonly lacksSpace: boolean;
 }
@@ -77,9 +78,10 @@ function peersOf(core: Core, leader: Leader): PeerStatus[] {
   return servers(core).flatMap(({ id, address, role }) => {
     const progress = leader.progress.get(id);
     if (progress === undefined) return [];
-    const { answerMs, followedAt, heardAt, lacksSpace, lostLog, match, next } = progress;
-    const health = { heardAt, followedAt, lostLog, answerMs, lacksSpace };
+    const { answerMs, followedAt, heardAt, isWitness, lacksSpace, match, next, wentBack } =
+      progress;
+    const health = { heardAt, followedAt, wentBack, answerMs, lacksSpace };
     const state = active.has(id) ? progress.state : 'idle';
-    return [{ id, address, role, state, match, next, ...health }];
+    return [{ id, address, role, isWitness, state, match, next, ...health }];
   });
 }

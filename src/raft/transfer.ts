@@ -1,5 +1,13 @@
 import { longestGapMs } from './contact.ts';
-import { after, type Core, currentTerm, findServer, type Leader, voters } from './core.ts';
+import {
+  after,
+  type Core,
+  currentTerm,
+  findServer,
+  isWitness,
+  type Leader,
+  voters,
+} from './core.ts';
 import type { Ticket } from './events.ts';
 import type { Progress } from './progress.ts';
 import { appendEntry } from './replication.ts';
@@ -33,25 +41,46 @@ export function onTransfer(core: Core, ticket: Ticket, to: ServerId | undefined)
     outbox.refuse(ticket, 'badServerId');
     return;
   }
-  const deadline = after(core.now, options.electionTimeoutMs);
-  state.transfer = {
+  if (isWitness(core, target)) {
+    outbox.refuse(ticket, 'badServerRole', 'a witness does not take over leadership');
+    return;
+  }
+  begin(core, state, ticket, target);
+}
+
+/**
+ * A witness leads only because no other voter had its entries. It hands over as soon as one that is no witness has them all. After a failed
+ * transfer it tries again.
+ */
+export function handOverAsWitness(core: Core, leader: Leader): void {
+  if (leader.transfer !== undefined || leader.change !== undefined) return;
+  const target = furthest(core, leader);
+  const progress = target === undefined ? undefined : leader.progress.get(target);
+  if (target === undefined || progress?.match !== core.log.lastIndex) return;
+  const answers = core.now < after(progress.heardAt, core.options.electionTimeoutMs);
+  if (answers) begin(core, leader, undefined, target);
+}
+
+function begin(core: Core, leader: Leader, ticket: Ticket | undefined, to: ServerId): void {
+  const deadline = after(core.now, core.options.electionTimeoutMs);
+  leader.transfer = {
     ticket,
-    to: target,
+    to,
     orderUntil: deadline,
     deadline,
     sentIndex: undefined,
     answered: false,
   };
   // Send a heartbeat now. The answer shows that the process of the target is running.
-  state.beatAt = core.now;
+  leader.beatAt = core.now;
 }
 
-/** The best target: the voter with the longest log. Voters that answer and have space on the disk are preferred. */
+/** The best target: the voter with the longest log that is no witness. Voters that answer and have space on the disk are preferred. */
 function furthest(core: Core, leader: Leader): ServerId | undefined {
   let best: { server: Server; progress: Progress } | undefined;
   for (const server of voters(core)) {
     const progress = leader.progress.get(server.id);
-    if (progress === undefined) continue;
+    if (progress === undefined || progress.isWitness) continue;
     if (best === undefined || isBetter(core, progress, best.progress)) best = { server, progress };
   }
   return best?.server.id;
@@ -77,7 +106,7 @@ export function advanceTransfer(core: Core, leader: Leader, again: boolean): voi
   const target = findServer(core, transfer.to);
   if (core.now >= transfer.deadline || target?.role !== 'voter') {
     leader.transfer = undefined;
-    outbox.refuse(transfer.ticket, 'transferFailed');
+    if (transfer.ticket !== undefined) outbox.refuse(transfer.ticket, 'transferFailed');
     // A TimeoutNow may still arrive. The target obeys only if its log ends exactly at the given index, so add an entry.
     if (transfer.sentIndex !== undefined) appendEntry(core, 'barrier', Buffer.alloc(8));
     return;
@@ -104,7 +133,9 @@ export function advanceTransfer(core: Core, leader: Leader, again: boolean): voi
  */
 export function nameSuccessor(core: Core, leader: Leader): void {
   const { lastIndex, lastTerm } = core.log;
-  const target = voters(core).find(({ id }) => leader.progress.get(id)?.match === lastIndex);
+  const target = voters(core).find(
+    ({ id }) => leader.progress.get(id)?.match === lastIndex && !isWitness(core, id),
+  );
   if (target === undefined) return;
   core.outbox.send(target, { kind: 'timeoutNow', term: currentTerm(core), lastIndex, lastTerm });
 }

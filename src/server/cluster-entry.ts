@@ -5,6 +5,7 @@ import type { Founding, Report } from '../protocol/report.ts';
 import type { Identity } from '../storage/app-files.ts';
 import type { DataDirectory } from '../storage/directory.ts';
 import type { Disk } from '../storage/disk.ts';
+import { asideFolders } from '../storage/set-aside.ts';
 import { ClusterSearch } from './forming/cluster-search.ts';
 import { joinCluster } from './members/join.ts';
 import type { PlaceInCluster } from './members/place-in-cluster.ts';
@@ -66,7 +67,7 @@ export class ClusterEntry {
   /** What this server tells other servers about itself. */
   async report(proposal: Founding | undefined): Promise<Report> {
     if (this.#search !== undefined) return this.#search.report(proposal);
-    const { identity, raft, version } = this.#parts;
+    const { config, directory, identity, raft, version } = this.#parts;
     const { id, address } = identity;
     const founding = this.#founding;
     const { configuration, leader, state } = raft.consensus.latest;
@@ -79,9 +80,11 @@ export class ClusterEntry {
     );
     const log = state === 'follower' && leader !== undefined ? node?.raft : undefined;
     const lag = log && log.clusterCommit - log.commitIndex;
-    const member = { state, lag, unreachable: members.map((one) => one.address) };
+    const hasSetAside = (await asideFolders(directory.path)).length > 0;
+    const member = { state, lag, unreachable: members.map((one) => one.address), hasSetAside };
     const cluster = founding?.cluster;
-    return { version, id, address, state: 'member', cluster, founding, leader, member };
+    const isWitness = config.witness;
+    return { version, id, address, isWitness, state: 'member', cluster, founding, leader, member };
   }
 
   /**

@@ -12,12 +12,15 @@ import { availableMemoryBytes } from './process/memory.ts';
 import type { Config } from './settings/config.ts';
 import { SharedMemoryAccount } from './thread/shared-memory-account.ts';
 
+/** A witness reads no pages. They are in memory only from a write until the next checkpoint. */
+const witnessDataBytes = 16 * 1024 ** 2;
+
 /**
  * The size of the memory for the data of all databases. By default it is half of the memory of the machine, because pages that have
  * changed since the last checkpoint may take as much again for a while.
  */
-export function memoryForData({ memory }: Config): number {
-  return memory ?? availableMemoryBytes() / 2;
+export function memoryForData({ memory, witness }: Config): number {
+  return memory ?? (witness ? witnessDataBytes : availableMemoryBytes() / 2);
 }
 
 /** The log has so many bytes behind a snapshot or a checkpoint when the next one begins. */

@@ -1,4 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
+import type { Term } from '../base/ids.ts';
 import { type TracePart, usualTraceParts } from '../base/trace.ts';
 import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limits.ts';
 import { raftOptions } from '../raft/options.ts';
@@ -16,6 +17,8 @@ import type { ServerTls } from './tls/server-tls.ts';
 
 /** How many bytes from other servers may wait for the disk and for the databases. */
 const BACKLOG_BYTES = 64 * 1024 ** 2;
+/** A witness has so much of the log in memory, and as much may wait. */
+const witnessLogBytes = 4 * 1024 ** 2;
 /** How long a client waits for the election of a leader. Some clients give up soon after this time. */
 const LONGEST_LEADER_WAIT_MS = 5000;
 /** The default of --busy-poll. The event loop takes about this time to fall asleep and wake up. */
@@ -31,6 +34,8 @@ interface RaftSurroundings {
   /** Where the archive thread reads the log. */
   readonly log?: MessagePort | undefined;
   readonly tls?: PeerTlsOptions | undefined;
+  /** See `RaftOptions`. */
+  readonly leastLastTerm?: Term | undefined;
 }
 
 /**
@@ -52,12 +57,14 @@ export function raftThreadOptions(
   config: Config,
   identity: Identity,
   directory: string,
-  { isEmbedded = false, log, tls }: RaftSurroundings = {},
+  { isEmbedded = false, leastLastTerm, log, tls }: RaftSurroundings = {},
 ): RaftThreadOptions {
   const timeoutMs = electionTimeoutMs(config);
   const memory = memoryForData(config);
   const raft = raftOptions({
     id: identity.id,
+    isWitness: config.witness,
+    leastLastTerm,
     electionTimeoutMs: timeoutMs,
     promiseMs: timeoutMs / 3,
     heartbeatMs: 1.5 * config.networkLatency,
@@ -66,6 +73,8 @@ export function raftThreadOptions(
     snapshotThresholdBytes: snapshotThresholdBytes(config),
     snapshotTrailing: config.snapshotTrailing,
     snapshotTrailingBytes: config.maxLogSize,
+    catchUpBytes: config.maxCatchUpLog,
+    ...(config.witness && { logMemoryBytes: witnessLogBytes }),
   });
   return {
     node: {
@@ -73,7 +82,7 @@ export function raftThreadOptions(
       join: config.join ?? config.cluster?.filter((one) => one !== identity.address) ?? [],
       raft,
       peers: peerLimits(timeoutMs),
-      backlogBytes: BACKLOG_BYTES,
+      backlogBytes: config.witness ? witnessLogBytes : BACKLOG_BYTES,
     },
     storage: {
       directory,

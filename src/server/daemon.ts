@@ -36,6 +36,7 @@ import { clusterView } from './members/cluster-view.ts';
 import { handOver } from './members/handover.ts';
 import { LeaderDuties } from './members/leader-duties.ts';
 import { PlaceInCluster } from './members/place-in-cluster.ts';
+import { contradictionText, leastLastTerm, markContradiction } from './members/renew.ts';
 import { serveControl } from './observe/control.ts';
 import { LiveSettings } from './observe/live-settings.ts';
 import type { ServerLog } from './observe/server-log.ts';
@@ -66,6 +67,8 @@ export interface DaemonParts {
   readonly onWaiting?: ((because: string) => void) | undefined;
   /** Called when the leader, the members or the place of this server have changed. */
   readonly onTransition?: (transition: Transition) => void;
+  /** Called when this server serves nothing any more, because a leader has another history. Its next start gets the data anew. */
+  readonly onContradiction?: () => void;
   /** The server is a part of an application: it never ends the process. */
   readonly isEmbedded?: boolean;
 }
@@ -117,7 +120,10 @@ export class Daemon {
       // The Raft thread opens a disk of its own, and must not choose a back end that has failed here.
       const diskBackend = disk.backend === 'node' ? 'node' : config.diskBackend;
       const raftOptions = raftThreadOptions({ ...config, diskBackend }, identity, directory.path, {
-        ...{ isEmbedded: parts.isEmbedded, log: log?.port1, tls: peerTlsOptions(tls, access) },
+        isEmbedded: parts.isEmbedded,
+        log: log?.port1,
+        tls: peerTlsOptions(tls, access),
+        leastLastTerm: await leastLastTerm(directory),
       });
       const trace = openTrace(raftOptions.trace);
       const machine = new SqlStateMachine({
@@ -135,11 +141,17 @@ export class Daemon {
         trace: trace.sql,
       });
       const place = new PlaceInCluster(identity, directory, logger);
+      let hasWithdrawn = false;
       raft = new RaftThread(raftOptions, {
         machine,
         onTransition: (transition) => {
           place.changed(transition);
           parts.onTransition?.(transition);
+          const { contradiction } = transition;
+          if (contradiction === undefined || hasWithdrawn) return;
+          hasWithdrawn = true;
+          machine.stop(contradictionText(contradiction));
+          markContradiction(directory, contradiction).then(parts.onContradiction, parts.fatal);
         },
         logger,
         fatal: parts.fatal,
@@ -318,6 +330,7 @@ export class Daemon {
     await this.#http.finishRequests(deadline);
     this.#control?.close();
     this.#invitations.close();
+    this.#operations.close();
     this.#built.access.close();
     this.#built.sqlThreads.close();
     tls?.close();
@@ -365,7 +378,8 @@ export class Daemon {
     const { place, practise, raft } = this.#built;
     const steps: AfterStart[] = [];
     // The processors of an embedded server belong to the application, or to its tests.
-    const isAlone = isEmbedded !== true;
+    // A witness serves no requests, and has to save memory.
+    const isAlone = isEmbedded !== true && !config.witness;
     if (isAlone) steps.push(() => raft.practise(), keepCompiledCode, practise);
     if (config.httpOnMainPort || config.http !== undefined) steps.push(() => this.#http.load());
     // Now the HTTP server is there, too.

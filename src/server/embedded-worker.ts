@@ -6,12 +6,12 @@ import type { LogLine } from '../embedded/log-line.ts';
 import type { FromServer, ServerThreadData, ToServer } from '../embedded/messages.ts';
 import { useTestNetwork } from '../native/test-network.ts';
 import { threadSocket } from '../native/thread-socket.ts';
-import { Daemon } from './daemon.ts';
 import { foundTestCluster } from './found-test-cluster.ts';
 import { type LogTarget, ServerLog } from './observe/server-log.ts';
 import { logNodeWarnings } from './process/node-warnings.ts';
 import { packageVersion } from './process/package-version.ts';
 import { useTestClock } from './process/wall-clock.ts';
+import { RenewingDaemon } from './renewing-daemon.ts';
 import { type Config, type FlagTexts, loadConfig } from './settings/config.ts';
 import { settingNames } from './settings/options.ts';
 import { tlsFilesOf } from './settings/tls-files.ts';
@@ -40,7 +40,7 @@ async function run(port: MessagePort, { settings, test }: ServerThreadData): Pro
   const logger = new ServerLog(new LogToApplication(config.logLevel, post));
   logNodeWarnings(logger);
   for (const warning of config.warnings) logger.warn({}, warning);
-  const daemon = await Daemon.start({
+  const daemon = await RenewingDaemon.start({
     config,
     logger,
     version: packageVersion(),

@@ -1,13 +1,13 @@
 import type { Logger } from '../base/logger.ts';
 import { loadNativeAddon } from '../native/addon.ts';
 import { stalledDisk } from '../storage/errors.ts';
-import { Daemon } from './daemon.ts';
 import { createLogger } from './observe/logging.ts';
 import { collectWhenIdle } from './process/idle-garbage.ts';
 import { logNodeWarnings } from './process/node-warnings.ts';
 import { lowerThreadsOfV8 } from './process/prompt-threads.ts';
 import { type ServiceManager, serviceManager } from './process/service-manager.ts';
 import { StartFailure } from './process/start-failure.ts';
+import { RenewingDaemon } from './renewing-daemon.ts';
 import type { Config } from './settings/config.ts';
 
 /** What the process gives to the server. */
@@ -47,7 +47,7 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   process.prependListener('uncaughtException', fatal);
   process.prependListener('unhandledRejection', fatal);
   const stopped = stopSignal();
-  let running: Daemon | undefined;
+  let running: RenewingDaemon | undefined;
   // Without a handler, the signal would end a server that still starts.
   process.on('SIGHUP', () => {
     logger.info(
@@ -63,8 +63,8 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   const manager = serviceManager(options.environment, () => isAlive(), logger);
   // The other servers of a new cluster may be started much later. Who starts the service must not wait for them.
   const onWaiting = (because: string): void => manager.ready(`waits for its cluster: ${because}`);
-  const starting = Daemon.start({ config, logger, version, fatal, onWaiting }).catch((error) =>
-    explainDenial(error, config.dataDir),
+  const starting = RenewingDaemon.start({ config, logger, version, fatal, onWaiting }).catch(
+    (error) => explainDenial(error, config.dataDir),
   );
   // The start can take long, for example while a server waits to join its cluster. A signal must end it too.
   const daemon = await Promise.race([starting, stopped]);
@@ -82,7 +82,11 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   await stop(daemon, manager, logger);
 }
 
-async function stop(daemon: Daemon, manager: ServiceManager, logger: Logger): Promise<void> {
+async function stop(
+  daemon: RenewingDaemon,
+  manager: ServiceManager,
+  logger: Logger,
+): Promise<void> {
   manager.stopping();
   logger.info({}, 'stopping');
   await daemon.stop();
@@ -108,7 +112,7 @@ function stopSignal(): Promise<undefined> {
  * Returns a function that tells whether the server is alive. The event loop is alive, since it calls the function. So the
  * function only checks whether Raft has answered lately.
  */
-function raftIsAlive(daemon: Daemon, { environment }: RunOptions): () => boolean {
+function raftIsAlive(daemon: RenewingDaemon, { environment }: RunOptions): () => boolean {
   const periodMs = Number(environment.WATCHDOG_USEC ?? 0) / 1000;
   let answeredAt = performance.now();
   return () => {

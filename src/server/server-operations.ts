@@ -16,6 +16,7 @@ import type { ThreadPool } from '../sql/thread/thread-pool.ts';
 import type { Identity } from '../storage/app-files.ts';
 import type { DataDirectory } from '../storage/directory.ts';
 import type { OpenedDisk } from '../storage/open-disk.ts';
+import { asideFolders } from '../storage/set-aside.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { ClientAccess } from './access/client-access.ts';
 import type { Listener } from './clients/listener.ts';
@@ -78,13 +79,18 @@ export class ServerOperations implements Operations {
   readonly #parts: ServerOperationsParts;
   readonly #startedAt = performance.now();
   readonly #history: LoadHistory;
-  /** Ends with the thread. */
   readonly #turns = watchTurns();
   #meter: ProcessMeter | undefined;
 
   constructor(parts: ServerOperationsParts) {
     this.#parts = parts;
     this.#history = new LoadHistory(() => this.#load());
+  }
+
+  /** Ends the timers, which would keep the whole server in memory. */
+  close(): void {
+    this.#history.close();
+    this.#turns.close();
   }
 
   async status(): Promise<Status> {
@@ -127,7 +133,7 @@ export class ServerOperations implements Operations {
     const node = await raft.status();
     const disk = await statfs(directory.path).catch(() => undefined);
     return metricsText({
-      status: this.#statusOf(node),
+      status: await this.#statusOf(node),
       health: await this.#healthOf(node),
       node,
       requests: gateway.shared.times,
@@ -245,7 +251,8 @@ export class ServerOperations implements Operations {
     });
   }
 
-  #statusOf(node: RaftThreadStatus): Status {
+  async #statusOf(node: RaftThreadStatus): Promise<Status> {
+    const setAside = await asideFolders(this.#parts.directory.path);
     const { config, directory, disk, engine, entry, gateway, identity, listener, machine, raft } =
       this.#parts;
     const { latest: transition } = raft.consensus;
@@ -268,11 +275,13 @@ export class ServerOperations implements Operations {
       lacksSpace: transition.lacksSpace === true,
       state: transition.state,
       role: servers.find((server) => server.id === id)?.role,
+      isWitness: config.witness,
       term: transition.term,
       leader: transition.leader,
       ready: transition.ready,
       noLeaderBecause: entry.waitsBecause ?? reasonForNoLeader(id, transition, node),
       stoppedBecause: machine.stopped,
+      setAside: setAside.map(({ at, path, server, why }) => ({ path, server, at, why })),
       lastIndex: node.raft?.lastIndex ?? 0,
       commitIndex: node.raft?.commitIndex ?? 0,
       appliedIndex: machine.appliedIndex,

@@ -97,7 +97,8 @@ export class SqlStateMachine implements StateMachine {
   /** This server does not lead, and has databases that may be read. */
   get follows(): boolean {
     if (this.#held !== undefined || this.#stopped !== undefined) return false;
-    return this.#transition !== undefined && this.#transition.state !== 'leader';
+    const transition = this.#transition;
+    return transition !== undefined && transition.state !== 'leader' && !transition.isWitness;
   }
 
   /** The reason why the state machine applies no more entries; undefined while it works. */
@@ -318,7 +319,8 @@ export class SqlStateMachine implements StateMachine {
 
   #electedTerm(): Term | undefined {
     const transition = this.#transition;
-    const leads = transition?.state === 'leader' && this.#stopped === undefined;
+    const leads =
+      transition?.state === 'leader' && !transition.isWitness && this.#stopped === undefined;
     return leads ? transition.term : undefined;
   }
 

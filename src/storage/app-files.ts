@@ -42,6 +42,14 @@ const restoredName = 'restored';
 const renewName = 'renew';
 const serverInfoName = 'server-info';
 
+/** The files that say to which server and cluster a directory belongs. */
+export const identityNames: readonly string[] = [
+  foundingName,
+  clusterName,
+  serverInfoName,
+  infoName,
+];
+
 /** The position of a role is its number in these files and in messages to clients. The log numbers roles differently. */
 const roles: readonly Role[] = ['voter', 'standby', 'spare'];
 
@@ -91,7 +99,7 @@ export async function writeIdentity(directory: string, identity: Identity): Prom
 
 /** Removes what says to which server and cluster the directory belongs. info.yaml goes last, so that this can be repeated. */
 export async function removeIdentity(directory: string): Promise<void> {
-  for (const name of [foundingName, clusterName, serverInfoName, infoName]) {
+  for (const name of identityNames) {
     await unlink(join(directory, name)).catch(ignoreMissing);
   }
 }
@@ -195,7 +203,8 @@ function misread(path: string): UsageError {
   );
 }
 
-async function readOptional(path: string): Promise<string | undefined> {
+/** The text of a file. Undefined: there is no such file. */
+export async function readOptional(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
@@ -209,9 +218,9 @@ function ignoreMissing(error: unknown): void {
 }
 
 /** Replaces a file in one step: after a crash either the old or the new content is there. */
-async function replace(path: string, text: string): Promise<void> {
+export async function replace(path: string, content: string | Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   await rm(temporary, { force: true });
-  await writeWhole(new NodeDisk(), temporary, Buffer.from(text));
+  await writeWhole(new NodeDisk(), temporary, Buffer.from(content));
   await rename(temporary, path);
 }

@@ -1,6 +1,6 @@
 import type { Index } from '../base/ids.ts';
 import type { Persist } from '../raft/events.ts';
-import type { ArrivingContent, Loaded, RaftStore } from '../raft/ports.ts';
+import type { ArrivingContent, Loaded, OwnSnapshot, RaftStore } from '../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta, Vote } from '../raft/types.ts';
 import { ArrivingFiles } from './arriving-files.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
@@ -61,6 +61,8 @@ export class DiskRaftStore implements RaftStore {
   readonly repairs: StoreRepairs;
   /** The checkpoint is being written as a snapshot. */
   #whole: Promise<void> | undefined;
+  /** See `OwnSnapshot`. */
+  #neededFrom: Index | undefined;
 
   constructor(options: DiskRaftStoreOptions) {
     this.#options = options;
@@ -81,6 +83,9 @@ export class DiskRaftStore implements RaftStore {
       if (!this.space.lacking) return;
       this.#orFail(this.#checkpoint.dropUnneeded()).catch(() => {});
       void this.#arriving.drop();
+      if (this.#neededFrom === undefined) return;
+      this.#neededFrom = undefined;
+      this.#orFail(this.#afterPublishing(() => this.#removeOldLog())).catch(() => {});
     });
     const nudge = (): void => options.disk.nudge?.();
     this.#watch = new StallWatch(options.clock, nudge, (error) => this.#queue.fail(error));
@@ -171,8 +176,9 @@ export class DiskRaftStore implements RaftStore {
   }
 
   /** When `data` cannot be read, or the device is full, this call rejects and the store stays usable. */
-  async writeSnapshot(snapshot: Snapshot): Promise<number> {
+  async writeSnapshot(snapshot: OwnSnapshot): Promise<number> {
     const { data, meta } = snapshot;
+    this.#neededFrom = snapshot.neededFrom;
     const isWhole = !this.#checkpoint.takes(data) || (await this.#isWholeDue(snapshot));
     const changedBytes = await this.checkpointPace.around(data.sizeBytes, () =>
       this.#orFail(this.#checkpoint.follow(snapshot)),
@@ -350,17 +356,19 @@ export class DiskRaftStore implements RaftStore {
     return this.#afterPublishing(async () => {
       await this.#log().settled();
       await this.#files().publish(meta, stored, Math.floor(this.#options.clock.now()));
-      const { trailingEntries, trailingBytes } = this.#options;
-      // Keep the log from the older snapshot on: recovery needs both when the new snapshot is damaged.
-      const older = this.#files().oldest?.index ?? meta.index;
-      const old = Math.min(meta.index - trailingEntries, older) as Index;
-      await this.#log().removeCovered(
-        old,
-        older as Index,
-        trailingBytes ?? Number.POSITIVE_INFINITY,
-      );
+      await this.#removeOldLog(meta.index);
       await this.#arriving.drop();
     });
+  }
+
+  /** @param newest the last entry of the newest snapshot */
+  async #removeOldLog(newest = this.#files().newest?.index ?? 0): Promise<void> {
+    const { trailingEntries, trailingBytes = Number.POSITIVE_INFINITY } = this.#options;
+    // Keep the log from the older snapshot on: recovery needs both when the new snapshot is damaged.
+    const older = this.#files().oldest?.index ?? newest;
+    const disposable = Math.min(older, this.#neededFrom ?? older) as Index;
+    const old = Math.min(newest - trailingEntries, disposable) as Index;
+    await this.#log().removeCovered(old, disposable, trailingBytes);
   }
 
   #afterPublishing(work: () => Promise<void>): Promise<void> {

@@ -88,23 +88,33 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
   const isFile = (path: string): boolean => !path.endsWith('.sock');
   await cp(servers.directory(2), directory, { recursive: true, filter: isFile });
   await servers.start(2);
-  // The copy is refused only when the original answers the leader.
   await untilThreeVoters(servers);
+  // On a busy machine the original may answer as late as one that is paused.
+  const original = servers.processes[2]?.processId as number;
+  process.kill(original, 'SIGSTOP');
   const flags = ['--cluster', servers.addresses.join()];
   const port = await lastingPort();
   const copy = launchServer(daemonCommand({ id: 'generated', directory, port, flags }));
   t.teardown(() => copy.server.kill());
   copy.ready.catch(() => {});
 
-  const because = `server ID already in use: it answers at ${servers.addresses[2]}`;
-  let advice: readonly string[] = [];
-  await until(
-    async () => {
-      const overview = await askControl(directory, 'overview', 10_000).catch(() => undefined);
-      advice = overview?.advice ?? [];
-      return advice.includes(`this server waits for its cluster: ${because}`);
-    },
-    () => `the copy says why it waits, not ${advice}\n${copy.server.log()}`,
+  const untilItWaits = (because: string): Promise<void> => {
+    let advice: readonly string[] = [];
+    return until(
+      async () => {
+        const overview = await askControl(directory, 'overview', 10_000).catch(() => undefined);
+        advice = overview?.advice ?? [];
+        return advice.includes(
+          `this server waits for its cluster: server ID already in use: ${because}`,
+        );
+      },
+      () => `the copy says why it waits, not ${advice}\n${copy.server.log()}`,
+    );
+  };
+  await untilItWaits(
+    `a process at ${servers.addresses[2]} listens, but does not answer: end it first`,
   );
+  process.kill(original, 'SIGCONT');
+  await untilItWaits(`it answers at ${servers.addresses[2]}`);
   t.strictSame((await untilThreeVoters(servers)).members, before.members);
 });

@@ -15,6 +15,8 @@ export class Listed {
   readonly processes: (ServerProcess | undefined)[] = [];
   /** A module that servers load first, from now on. */
   preload: string | undefined;
+  /** More flags for single servers. */
+  readonly ownFlags = new Map<number, readonly string[]>();
 
   static async of(t: Test, count: number, flags: readonly string[] = []): Promise<Listed> {
     const ports = [];
@@ -46,7 +48,7 @@ export class Listed {
   /** Starts a server that may have to wait for the others. Resolves as `start` does, and rejects when it is killed before. */
   launch(at: number): Promise<void> {
     const cluster = ['--cluster', this.addresses.join(','), '--role-interval', '200'];
-    const flags = [...cluster, ...this.#flags];
+    const flags = [...cluster, ...this.#flags, ...(this.ownFlags.get(at) ?? [])];
     const port = this.#ports[at] ?? 0;
     const directory = this.directory(at);
     const { preload } = this;

@@ -67,47 +67,52 @@ t.test('a transfer to the current leader succeeds at once', async (t) => {
   t.match(ended, { code: 0, err: `${address} leads now\n` });
 });
 
-t.test('a voter whose data directory was emptied is reported as a problem', async (t) => {
-  // A new leader would send its whole log to the empty server. So the leadership must not move because of a slow disk.
+t.test('a voter whose data directory was emptied gets the log again', async (t) => {
+  // A new leader knows nothing of the lost entries. So the leadership must not move because of a slow disk.
   const cluster = await TestCluster.of(t, 3, ['--slow-disk-handover', '0']);
   const database = new Database({ servers: cluster.addresses, database: 'app' });
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE t (n INTEGER)');
   const leader = await cluster.leader();
-  const [emptied, healthy] = cluster.nodes.filter((node) => node !== leader) as [Node, Node];
+  const emptied = cluster.nodes.find((node) => node !== leader) as Node;
   await emptied.process.kill();
   await rm(emptied.directory, { recursive: true });
   await cluster.start(emptied, ['--join', leader.address]);
   await database.exec('INSERT INTO t VALUES (1)');
-
-  const servers = ['--servers', emptied.address];
-  let listed = '';
-  const list = async (): Promise<{ id: number; follows: boolean }[]> => {
-    listed = (await dqlited(['cluster', 'list', '--json', ...servers])).out;
-    return JSON.parse(listed);
-  };
+  const { commitIndex } = await cluster.status(leader);
   await until(
-    async () => (await list()).some(({ follows }) => !follows),
-    () => `the leader notices the empty server: ${listed}`,
+    async () => (await cluster.status(emptied)).appliedIndex >= commitIndex,
+    () => 'the empty server catches up',
   );
-  const problem = /^it has lost its log/;
-  t.match(await list(), [
-    { id: 1, follows: true, reachable: true },
-    { id: 2, follows: emptied.id !== 2, reachable: true },
-    { id: 3, follows: emptied.id !== 3, reachable: true },
-  ]);
+  t.strictSame((await cluster.status(emptied)).databases, ['app']);
+  await until(
+    () => leader.process.log().includes('a member has lost entries that it had acknowledged'),
+    () => 'the leader logs a warning',
+  );
+});
+
+t.test('a voter that does not follow is reported as a problem', async (t) => {
+  const cluster = await TestCluster.of(t, 3, ['--slow-disk-handover', '0']);
+  const leader = await cluster.leader();
+  const silent = cluster.nodes.find((node) => node !== leader) as Node;
+  await silent.process.kill();
+  const servers = ['--servers', leader.address];
+  let listed: { id: number; follows: boolean }[] = [];
+  await until(
+    async () => {
+      listed = JSON.parse((await dqlited(['cluster', 'list', '--json', ...servers])).out);
+      return listed.some(({ follows }) => !follows);
+    },
+    () => `the leader notices the silent server: ${JSON.stringify(listed)}`,
+  );
   t.match(
-    (await list()).find(({ id }) => id === emptied.id),
-    { problem, role: 'voter' },
+    listed.filter(({ follows }) => !follows),
+    [{ id: silent.id, problem: /^it does not answer/, role: 'voter' }],
   );
-  const sentence = `server ${emptied.id} at ${emptied.address} has acknowledged nothing for`;
+  const sentence = `server ${silent.id} at ${silent.address} has acknowledged nothing for`;
   t.match((await dqlited(['cluster', 'list', ...servers])).out, sentence);
-  const advice = `next: ${emptied.address} does not follow: it has lost its log`;
-  t.match((await dqlited(['status', '--data-dir', leader.directory])).out, advice);
   await until(
     () => leader.process.log().includes('a member does not follow the log'),
     () => 'the leader logs a warning',
   );
-  const { err } = await dqlited(['cluster', 'remove', healthy.address, ...servers]);
-  t.match(err, /only 1 of the 2 remaining voters is ready .* replace server/);
 });

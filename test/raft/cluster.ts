@@ -81,6 +81,7 @@ export interface Surroundings {
 export class TestServer {
   readonly id: ServerId;
   readonly address: string;
+  readonly isWitness: boolean;
   readonly disk: TestDisk;
   readonly #options: RaftOptions;
   readonly #around: Surroundings;
@@ -97,6 +98,7 @@ export class TestServer {
   constructor(options: RaftOptions, around: Surroundings, configuration?: Configuration) {
     this.id = options.id;
     this.address = `s${options.id}`;
+    this.isWitness = options.isWitness;
     this.#options = options;
     this.#around = around;
     const entries = configuration === undefined ? [] : [bootstrapEntry(configuration)];
@@ -104,14 +106,15 @@ export class TestServer {
     this.disk = { vote, snapshot: undefined, entries };
   }
 
-  start(now: Instant, seed: number): void {
+  /** @param remembered options for this run only */
+  start(now: Instant, seed: number, remembered: Partial<RaftOptions> = {}): void {
     assert(this.raft === undefined, 'is down');
     this.run++;
     const { vote, snapshot, entries } = this.disk;
     this.log = [...entries];
     this.machine = snapshot?.state ?? { index: 0, commands: 0 };
     const start = { now, vote, snapshot: snapshot?.meta, entries: [...entries] };
-    this.raft = new Raft(this.#options, start, seededRandom(seed));
+    this.raft = new Raft({ ...this.#options, ...remembered }, start, seededRandom(seed));
   }
 
   /** Stops the server. The first `survive` waiting writes reach the disk, and the others are lost. */
@@ -176,7 +179,8 @@ export class TestServer {
     this.snapshotJob = undefined;
     if (!fails && job.meta.index > (this.disk.snapshot?.meta.index ?? 0)) {
       this.disk.snapshot = job;
-      const keepFrom = job.meta.index - this.#options.snapshotTrailing + 1;
+      const trailingFrom = job.meta.index - this.#options.snapshotTrailing + 1;
+      const keepFrom = Math.min(trailingFrom, this.raft.neededFrom ?? trailingFrom);
       this.disk.entries = this.disk.entries.filter((entry) => entry.index >= keepFrom);
     }
     this.step({ type: 'snapshotTaken', meta: fails ? undefined : job.meta }, now);

@@ -364,7 +364,7 @@ t.test('a server that let another go first keeps its promise to the next leader'
     cluster.run('receive 3 requestVote from=2 term=3 last=9 lastTerm=9 preVote=yes'),
     'granted',
   );
-  cluster.run('receive 3 appendEntries from=2 term=2 prev=2 prevTerm=2');
+  cluster.run('receive 3 appendEntries from=1 term=2 prev=2 prevTerm=2');
   t.notMatch(cluster.run('advance 990'), campaigns);
   t.match(cluster.run('advance 2000'), campaigns);
   t.end();

@@ -17,9 +17,20 @@ export function roleIn(options: Directive['options'], n: number): Role {
  * servers that start do not ask who leads.
  */
 export function optionsOf(options: Directive['options']): Partial<RaftOptions> {
-  const entries = Object.entries(options).filter(([key]) => !['standbys', 'spares'].includes(key));
+  const entries = Object.entries(options).filter(
+    ([key]) => !['standbys', 'spares', 'witness'].includes(key),
+  );
   const given = Object.fromEntries(entries.map(([key, value]) => [key, Number(value)]));
   return { inquiryMs: Number.POSITIVE_INFINITY, ...given };
+}
+
+/** What a server knows at a start besides its log: `committed=3/2`, `leastLastTerm=3`. */
+export function rememberedIn(options: Directive['options']): Partial<RaftOptions> {
+  const [at, of] = options.committed?.split('/').map(Number) ?? [];
+  return {
+    committedBefore: at === undefined ? undefined : { index: index(at), term: term(of ?? 0) },
+    leastLastTerm: term(Number(options.leastLastTerm ?? 0)),
+  };
 }
 
 /** A message of this kind, with the fields that the options name. All other numbers are 0. */

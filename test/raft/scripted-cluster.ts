@@ -33,7 +33,7 @@ import {
   term,
   testOptions,
 } from './cluster.ts';
-import { messageOf, optionsOf, roleIn } from './script-options.ts';
+import { messageOf, optionsOf, rememberedIn, roleIn } from './script-options.ts';
 
 interface Waiting {
   readonly from: TestServer;
@@ -48,7 +48,8 @@ interface Waiting {
  */
 export class ScriptedCluster implements Surroundings {
   readonly #servers = new Map<ServerId, TestServer>();
-  readonly #checkers = new Checkers();
+  #checkers = new Checkers();
+  readonly #copies = new Map<ServerId, TestServer['disk']>();
   readonly #sides = new Map<ServerId, number>();
   #waiting: Waiting[] = [];
   #lines: string[] = [];
@@ -137,7 +138,20 @@ export class ScriptedCluster implements Surroundings {
     partition: ({ args }) => this.#partition(args),
     heal: () => this.#sides.clear(),
     crash: ({ args, options }) => this.#server(args[0]).crash(Number(options.survive ?? 0)),
-    restart: ({ args }) => this.#start(this.#server(args[0])),
+    restart: ({ args, options }) => this.#start(this.#server(args[0]), rememberedIn(options)),
+    'copy-disk': ({ args }) => {
+      const { disk, id: server } = this.#server(args[0]);
+      this.#copies.set(server, { ...disk, entries: [...disk.entries] });
+    },
+    'old-disk': ({ args }) => {
+      const { disk, id: server } = this.#server(args[0]);
+      Object.assign(disk, this.#copies.get(server));
+      // Raft promises nothing about the history before a disk went back.
+      this.#checkers = new Checkers();
+    },
+    'set-aside': ({ args }) => {
+      Object.assign(this.#server(args[0]).disk, { entries: [], snapshot: undefined });
+    },
     status: () => this.#status(),
     log: ({ args }) => {
       const { log } = this.#server(args[0]);
@@ -166,7 +180,9 @@ export class ScriptedCluster implements Surroundings {
   #addNodes(count: number, options: Directive['options']): void {
     const roles: Record<number, Role> = {};
     for (let n = 1; n <= count; n++) roles[n] = roleIn(options, n);
-    for (let n = 1; n <= count; n++) this.#add(n, roles, optionsOf(options));
+    for (let n = 1; n <= count; n++) {
+      this.#add(n, roles, { ...optionsOf(options), isWitness: options.witness === String(n) });
+    }
   }
 
   #add(n: number, roles: Record<number, Role> | undefined, options: Partial<RaftOptions>): void {
@@ -175,8 +191,8 @@ export class ScriptedCluster implements Surroundings {
     this.#start(server);
   }
 
-  #start(server: TestServer): void {
-    server.start(this.#instant, Number(server.id) * 1000 + server.run);
+  #start(server: TestServer, remembered: Partial<RaftOptions> = {}): void {
+    server.start(this.#instant, Number(server.id) * 1000 + server.run, remembered);
   }
 
   /** Lets time pass. Servers get a `tick` at their deadlines, in the order of these. */
@@ -262,7 +278,7 @@ export class ScriptedCluster implements Surroundings {
         this.#lines.push(`lost ${from.id} -> ${to}: ${describeMessage(message)}`);
         continue;
       }
-      const sender = { id: from.id, address: from.address };
+      const sender = { id: from.id, address: from.address, isWitness: from.isWitness };
       this.#step(target, { type: 'receive', from: sender, message });
     }
   }

@@ -17,7 +17,8 @@ function peer(id: number, rest: Partial<PeerStatus>): PeerStatus {
     next: 91 as Index,
     heardAt: 0 as Instant,
     followedAt: 0 as Instant,
-    lostLog: false,
+    wentBack: false,
+    isWitness: false,
     answerMs: 1,
     lacksSpace: false,
     ...rest,
@@ -37,7 +38,6 @@ t.test('a member has a problem when its log makes no progress for three election
   const behind = { heardAt: now, followedAt: longAgo };
   t.equal(problem({ heardAt: now, followedAt: recently }), '');
   t.match(problem({ heardAt: longAgo, followedAt: longAgo }), /does not answer/);
-  t.match(problem({ ...behind, lostLog: true }), /has lost its log/);
   t.match(problem({ ...behind, lacksSpace: true }), /disk is full/);
   t.match(problem({ ...behind, state: 'snapshot' }), /snapshot/);
   t.match(problem(behind), /writes nothing/);

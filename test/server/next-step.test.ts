@@ -29,6 +29,24 @@ const cases: readonly {
     step: { kind: 'propose', founders: [{ id: 1n }, { id: 2n }, { id: 3n }] },
   },
   {
+    name: 'a witness is the last to get a vote',
+    self: server('a:1', { newCluster: true, isWitness: true }),
+    others: [server('b:1'), undefined],
+    step: {
+      kind: 'propose',
+      founders: [
+        { id: 2n, role: 'voter' },
+        { id: 1n, role: 'standby' },
+      ],
+    },
+  },
+  {
+    name: 'witnesses alone found nothing',
+    self: server('a:1', { isWitness: true }),
+    others: [server('b:1', { isWitness: true }), server('c:1', { isWitness: true })],
+    step: { kind: 'wait', because: /are witnesses/ },
+  },
+  {
     name: 'the others wait for the proposal',
     self: server('b:1'),
     others: [server('a:1'), server('c:1')],

@@ -39,6 +39,24 @@ const cases: readonly {
     advice: [],
   },
   {
+    name: 'two servers and a witness survive the loss of one',
+    reports: [report(1), report(2), report(3, { isWitness: true })],
+    survives: 1,
+    advice: [],
+  },
+  {
+    name: 'one server and two witnesses do not',
+    reports: [report(1), report(2, { isWitness: true }), report(3, { isWitness: true })],
+    survives: 0,
+    advice: [/^the loss of the only server that is no witness/],
+  },
+  {
+    name: 'nothing is written while a witness leads',
+    reports: [report(1, { isWitness: true }), report(2), report(3)],
+    survives: undefined,
+    advice: [/^the witness leads until 10\.0\.0\.2:9001 has caught up/],
+  },
+  {
     name: 'a voter that does not answer is to be started or replaced',
     reports: [report(1), report(2)],
     survives: 0,

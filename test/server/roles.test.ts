@@ -51,7 +51,7 @@ const targets = { voters: 3, standbys: 3 };
 
 /**
  * Reads members from a text like "voter voter! standby@2w9". The first member leads. `-` means that the member does not
- * answer, `!` that it is lost, `@2` is its failure domain, and `w9` is its weight.
+ * answer, `!` that it is lost, `@2` is its failure domain, `w9` is its weight, and `*` makes it a witness.
  */
 function membersOf(text: string): MemberView[] {
   return text.split(' ').map((word, i) => {
@@ -66,6 +66,7 @@ function membersOf(text: string): MemberView[] {
       acknowledges: role !== 'spare' && !silent,
       lost,
       silentMs: lost ? 10_000 : 0,
+      isWitness: word.includes('*'),
       failureDomain: BigInt(/@(\d+)/.exec(word)?.[1] ?? 0),
       weight: BigInt(/w(\d+)/.exec(word)?.[1] ?? 0),
     };
@@ -118,6 +119,16 @@ t.test('members become voters only in pairs, so that the number of voters stays 
 t.test('a cluster of two members has one voter', (t) => {
   t.strictSame(settle('voter voter'), ['2 standby']);
   t.equal(decide('voter standby!'), 'nothing');
+  t.end();
+});
+
+t.test('a witness votes when other members are too few, and never as the only voter', (t) => {
+  t.strictSame(settle('voter standby* spare'), ['3 voter', '2 voter']);
+  t.strictSame(settle('voter voter voter! standby* standby'), ['5 voter', '3 spare']);
+  t.strictSame(settle('voter voter* voter voter'), ['2 standby']);
+  t.equal(decide('voter* voter'), 'nothing', 'the witness hands over first');
+  t.strictSame(settle('voter* voter* voter! standby* standby'), ['5 voter', '3 spare']);
+  t.equal(decide('voter* voter!'), 'nothing');
   t.end();
 });
 

@@ -195,6 +195,9 @@ export class Checkers {
   transition(id: ServerId, transition: Transition): void {
     const host = this.#host(id);
     host.transition = transition;
+    // No simulated disk loses what it has acknowledged.
+    if (transition.contradiction)
+      throw new Violation(`${id} withdraws: ${transition.contradiction.why}`);
     if (!transition.transferring) host.handedOverIn = undefined;
     const { state, term, configuration } = transition;
     const members = host.log.changeAt(host.log.lastIndex)?.members ?? membersOf({ servers: [] });

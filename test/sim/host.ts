@@ -67,6 +67,7 @@ type Connected = Pick<Life<Service>, 'consensus' | 'raft' | 'holdUp' | 'calm'>;
 export class Host<S extends Service = Service> {
   readonly id: ServerId;
   readonly address: string;
+  readonly isWitness: boolean;
   /** Of the thread that Raft runs on. */
   readonly clock: HostClock;
   /** Of the thread that serves clients: the same one, or one of its own. */
@@ -86,6 +87,7 @@ export class Host<S extends Service = Service> {
     this.#parts = parts;
     this.id = parts.options.id;
     this.address = parts.address;
+    this.isWitness = parts.options.isWitness;
     this.clock = parts.clock;
     this.mainClock = parts.threads?.mainClock ?? parts.clock;
     this.disk = parts.disk;

@@ -2,7 +2,7 @@ import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
 import { describeMessage } from '../../src/raft/describe.ts';
 import { Driver } from '../../src/raft/driver.ts';
-import type { Outbound } from '../../src/raft/events.ts';
+import type { Outbound, Sender } from '../../src/raft/events.ts';
 import type { PeerMessage } from '../../src/raft/messages.ts';
 import type { RaftStore } from '../../src/raft/ports.ts';
 import type { ServerId, Snapshot, SnapshotMeta, Term } from '../../src/raft/types.ts';
@@ -237,8 +237,9 @@ export class MessageNetwork implements Network {
     });
   }
 
-  #senderOf(id: ServerId): { readonly id: ServerId; readonly address: string } {
-    return { id, address: this.#hosts.get(id)?.address ?? '' };
+  #senderOf(id: ServerId): Sender {
+    const host = this.#hosts.get(id);
+    return { id, address: host?.address ?? '', isWitness: host?.isWitness };
   }
 
   #link(from: ServerId, to: ServerId): Link {

@@ -81,8 +81,8 @@ export class RegisterMachine implements Service {
 
   /** See `SqlStateMachine.follows`. */
   get follows(): boolean {
-    const { state } = this.#transition ?? {};
-    return this.#held === undefined && state !== undefined && state !== 'leader';
+    const { isWitness, state } = this.#transition ?? {};
+    return this.#held === undefined && !isWitness && state !== undefined && state !== 'leader';
   }
 
   get index(): number {
@@ -99,7 +99,7 @@ export class RegisterMachine implements Service {
 
   get leadingTerm(): Term | undefined {
     const transition = this.#transition;
-    if (this.#held !== undefined) return undefined;
+    if (this.#held !== undefined || transition?.isWitness) return undefined;
     return transition?.state === 'leader' && transition.ready ? transition.term : undefined;
   }
 

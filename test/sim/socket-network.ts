@@ -197,12 +197,13 @@ export class SocketNetwork implements Network {
       leader: (address, signal) => ask(address, signal, ({ leader }) => leader),
       // Only a server of a cluster with a name asks this.
       identity: () => Promise.reject(new Error('the simulated clusters have no name')),
+      listens: () => Promise.reject(new Error('the simulated clusters have no name')),
     };
   }
 
   /** Does what the daemon's listener does: reads the introduction of the peer, then hands the connection to Raft. */
   #accept(server: SimulatedSocket, from: Host): void {
-    const { address, id } = from;
+    const { address, id, isWitness } = from;
     let missing = introduction({ id, address }, server.host.id).length;
     const adopt = (bytes: Buffer) => {
       const taken = Math.min(missing, bytes.length);
@@ -211,7 +212,7 @@ export class SocketNetwork implements Network {
       server.off('data', adopt);
       server.pause();
       const node = this.#nodes.get(server.host.address)?.node;
-      node?.adopt(server, { id, address, comparesPages: true }, bytes.subarray(taken));
+      node?.adopt(server, { id, address, isWitness, comparesPages: true }, bytes.subarray(taken));
     };
     server.on('data', adopt);
     server.on('error', () => {});

@@ -57,6 +57,20 @@ const faultyTimesMs = [1000, 2000, 2000, 4000];
 /** The choices for the number of servers. */
 const clusterSizes = [1, 2, 3, 3, 3, 4, 5, 5, 5];
 
+/** In so many seeds one has a witness, if it has three founders or more. */
+const witnessEvery = 3;
+
+/** Makes one of the first three founders a witness in some seeds. That draws no number, so the other seeds do not depend on it. */
+export function withWitness(settings: WorldSettings, seed: number): WorldSettings {
+  const founders = settings.hosts.filter(({ members }) => members !== undefined);
+  if (seed % witnessEvery !== 0 || founders.length < 3) return settings;
+  const witness = founders[(seed / witnessEvery) % 3];
+  const hosts = settings.hosts.map((host) =>
+    host === witness ? { ...host, raft: { ...host.raft, isWitness: true } } : host,
+  );
+  return { ...settings, hosts };
+}
+
 /** Draws the settings of a cluster. */
 export function drawSettings(random: Random, kind: WorldSettings['kind']): WorldSettings {
   const sql = kind !== 'registers';

@@ -32,6 +32,7 @@ import {
   electionTimeoutMs,
   type HostSettings,
   type WorldSettings,
+  withWitness,
 } from './world-settings.ts';
 
 /** In so many seeds one has clients that read from any server. */
@@ -88,7 +89,7 @@ export class World implements Surroundings {
     this.#random = seededRandom(seed);
     this.trace = new Trace(keep);
     this.#followerReads = seed % followerReadsEvery === 0 ? seededRandom(-seed) : undefined;
-    this.#settings = drawSettings(this.#random, kind);
+    this.#settings = withWitness(drawSettings(this.#random, kind), seed);
     const clock = this.#clock;
     this.#network = this.#createNetwork();
     const { hosts, clients } = kind === 'registers' ? this.#registers() : this.#sql(kind);

@@ -24,8 +24,10 @@ export interface ClusterView {
    * stops.
    */
   memberLogs(): Promise<readonly MemberLog[]>;
-  /** The server that answers at this address. Undefined when none does, or when it does not tell. */
-  serverAt(address: string): Promise<Pick<Report, 'id' | 'address' | 'formats'> | undefined>;
+  /** The server that answers at this address. Undefined when none does, or when it does not tell. `stalled`: a process listens there, but does not answer in time. */
+  serverAt(
+    address: string,
+  ): Promise<Pick<Report, 'id' | 'address' | 'formats'> | 'stalled' | undefined>;
   /** Whether a member has a connection to this server at present. A leader hears its followers so. */
   isConnected(id: ServerId): Promise<boolean>;
   /** What this server tells another server about itself. @param proposal the cluster that the other server wants to found */

@@ -19,7 +19,8 @@ const noServer = { id: 0n, address: '' };
  */
 export function leader(session: Session, _request: RequestOf<'leader'>): Steps | undefined {
   const known = knownLeader(session);
-  if (known === undefined) return findLeader(session);
+  // A witness that finds no successor in time is named, too: it can add servers.
+  if (known === undefined || known.isWitness) return findLeader(session);
   nameLeader(session, known);
   return undefined;
 }

@@ -1,3 +1,4 @@
+import { DqliteError } from '../../base/errors.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -61,10 +62,10 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   forceAssign,
   remove,
   forceRemove,
-  dump,
-  checkedDump,
+  dump: unlessWitness(dump),
+  checkedDump: unlessWitness(checkedDump),
   load,
-  list,
+  list: unlessWitness(list),
   cluster,
   logs,
   transfer,
@@ -73,6 +74,15 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   page,
   weight,
 };
+
+/** For requests that any other server answers from its own databases, whether it leads or not. */
+function unlessWitness<R>(handler: Handler<R>): Handler<R> {
+  return (session, request) => {
+    const { isWitness } = session.shared.consensus.latest;
+    if (isWitness) throw DqliteError.of('notLeader', 'this server is a witness');
+    return handler(session, request);
+  };
+}
 
 export function handle(session: Session, request: Request): Steps | undefined {
   const handler = handlers[request.kind] as Handler<Request>;

@@ -51,9 +51,15 @@ async function changeFor(
     cluster.serverAt(address),
     known && cluster.serverAt(known.address),
   ]);
-  if (here?.id !== id) throw DqliteError.of('duplicateServerAddress');
+  if (here === 'stalled' || here?.id !== id) throw DqliteError.of('duplicateServerAddress');
   if (known !== undefined) {
     // Two servers run with copies of one data directory. They must not vote as one.
+    if (there === 'stalled') {
+      throw DqliteError.of(
+        'duplicateServerId',
+        `a process at ${known.address} listens, but does not answer: end it first`,
+      );
+    }
     if (there?.id === id && there.address === known.address) {
       throw DqliteError.of('duplicateServerId', `it answers at ${there.address}`);
     }

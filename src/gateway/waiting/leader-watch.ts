@@ -15,8 +15,8 @@ export interface LeaderWatchParts {
 /**
  * Lets clients wait while the cluster changes its leader. A client that gets the answer "no leader" waits before it asks
  * again, and longer each time (go-dqlite: 100 ms, 200 ms, up to 1 s). A client that gets its answer when the new leader
- * is known goes on at once. Only two kinds of servers make clients wait: a voter without a leader, and a leader that hands
- * over. Other servers do not hear of every election.
+ * is known goes on at once. A voter without a leader makes clients wait, and so do a leader that hands over and every
+ * server whose leader is a witness. Other servers do not hear of every election.
  */
 export class LeaderWatch {
   readonly #parts: LeaderWatchParts;
@@ -56,7 +56,7 @@ export class LeaderWatch {
     const { configuration, leader, transferring } = consensus.latest;
     const votes = configuration.servers.some(({ id, role }) => id === self && role === 'voter');
     // A leader that demotes itself has no vote any more, and steps down soon: `transferring` covers it.
-    if (transferring || (votes && leader === undefined)) {
+    if (transferring || leader?.isWitness || (votes && leader === undefined)) {
       this.#unknownSince ??= clock.now();
       return;
     }

@@ -39,7 +39,7 @@ export interface RaftNodeOptions {
 
 /** What a node is made of. */
 export interface RaftNodeParts
-  extends Pick<DriverParts, 'machine' | 'onSettle' | 'onLease' | 'fatal'> {
+  extends Pick<DriverParts, 'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'fatal'> {
   readonly store: RaftStore;
   readonly clock: Clock;
   readonly random: Random;
@@ -88,7 +88,7 @@ export class RaftNode {
       () => this.#peers.resumeReading(),
     );
     this.#peers = new Peers({
-      self: options.self,
+      self: { ...options.self, isWitness: options.raft.isWitness },
       join: options.join,
       limits: options.peers,
       clock,
@@ -113,9 +113,16 @@ export class RaftNode {
       ...(dial === undefined ? {} : { dial }),
       ...(questions === undefined ? {} : { questions }),
     });
-    const { machine, onSettle, onLease, fatal } = parts;
+    const { machine, onSettle, onLease, onApplied, fatal } = parts;
     this.driver = new Driver({
-      ...{ machine, clock, random, logger, onSettle, onLease, fatal },
+      machine,
+      clock,
+      random,
+      logger,
+      onSettle,
+      onLease,
+      onApplied,
+      fatal,
       options: options.raft,
       store: this.#countedStore(),
       transport: tracedTransport(this.#peers, trace, clock),

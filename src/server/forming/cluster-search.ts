@@ -47,11 +47,11 @@ export class ClusterSearch {
 
   private constructor(parts: ClusterSearchParts, atLeast: number) {
     const { config, dial, identity, logger, version } = parts;
-    const { cluster = [], newCluster, standbys, voters } = config;
+    const { cluster = [], newCluster, standbys, voters, witness } = config;
     const rules: FoundingRules = { atLeast, standbys, voters };
     this.#parts = parts;
     this.#formation = new Formation({
-      self: { ...identity, version, list: [...cluster].sort(), newCluster },
+      self: { ...identity, version, list: [...cluster].sort(), newCluster, isWitness: witness },
       rules,
       entries: async () => (await listedServers(config)).entries,
       ask: (address, proposal) => ask(dial, address, proposal),

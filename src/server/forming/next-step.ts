@@ -86,11 +86,18 @@ function stepToFounding(
       `--cluster names ${reports.length} servers so far, and a new cluster needs ${atLeast}`,
     );
   }
+  if (reports.every(({ isWitness }) => isWitness)) {
+    return wait('all servers in --cluster are witnesses: start at least one without --witness');
+  }
   const busy = reports.find(({ state }) => state === 'founding');
   if (busy !== undefined) return wait(`${busy.address} is founding a cluster`);
   const [first] = silent.length > 0 ? mayLeaveOut : reports;
   if (first?.id !== self.id) return wait(`${first?.address} is about to found the cluster`);
-  return { kind: 'propose', founders: withRoles(reports, voters, standbys) };
+  // A witness votes only when the other servers are too few.
+  const ordered = reports.toSorted(
+    (a, b) => Number(a.isWitness === true) - Number(b.isWitness === true),
+  );
+  return { kind: 'propose', founders: withRoles(ordered, voters, standbys) };
 }
 
 /** One report of each server, the lowest id first. A name can lead to a server on several ways. */

@@ -17,6 +17,7 @@ import type { Sessions } from './sessions/client-session.ts';
 import { findLeader } from './sessions/find-leader.ts';
 import { FollowerSessions } from './sessions/follower-sessions.ts';
 import { LeaderSessions } from './sessions/leader-sessions.ts';
+import { redirectedRoutes } from './witness-routes.ts';
 
 /** The parts of the server that handlers of routes work with. */
 export interface ServerView {
@@ -47,11 +48,7 @@ export function routeTable(server: ServerView): readonly Route[] {
     follower: new FollowerSessions(gateway),
     maxStatementBytes: config.maxStatementSize,
   };
-  return [
-    ...operationsRoutes(server.operations),
-    admissionRoute(server.invitations, server.access.audit),
-    ...consoleRoutes(),
-    ...memberRoutes((identity) => findLeader(gateway, identity, server.dial)),
+  const forSql = [
     ...plainRoutes({ sessions, maxAnswerBytes: config.maxMessageSize }),
     ...libsqlRoutes({
       gateway,
@@ -66,5 +63,13 @@ export function routeTable(server: ServerView): readonly Route[] {
       extendedCodes: config.extendedErrorCodes,
       maxAnswerBytes: config.maxMessageSize,
     }),
+  ];
+  const witness = { gateway, httpOnMainPort: config.httpOnMainPort, waitMs: LEADER_WAIT_MS };
+  return [
+    ...operationsRoutes(server.operations),
+    admissionRoute(server.invitations, server.access.audit),
+    ...consoleRoutes(),
+    ...memberRoutes((identity) => findLeader(gateway, identity, server.dial)),
+    ...(config.witness ? redirectedRoutes(forSql, witness) : forSql),
   ];
 }

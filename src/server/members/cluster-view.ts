@@ -1,5 +1,6 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { reportOf } from '../../admin/cluster.ts';
+import { isListening } from '../../admin/listening.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { ClusterView } from '../../gateway/ports/cluster-view.ts';
@@ -35,9 +36,12 @@ export function clusterView(parts: ClusterViewParts): ClusterView {
   return {
     report,
     newestEntry: () => newestEntry.ask(),
-    serverAt: (address) => {
-      const timeout = AbortSignal.any([signal, AbortSignal.timeout(REPORT_TIMEOUT_MS)]);
-      return reportOf(address, undefined, timeout, dial).catch(() => undefined);
+    serverAt: async (address) => {
+      const inTime = () => AbortSignal.any([signal, AbortSignal.timeout(REPORT_TIMEOUT_MS)]);
+      const timeout = inTime();
+      const found = await reportOf(address, undefined, timeout, dial).catch(() => undefined);
+      if (found !== undefined || !timeout.aborted) return found;
+      return (await isListening(address, inTime()).catch(() => false)) ? 'stalled' : undefined;
     },
     isConnected: async (id) => {
       const { peers } = await raft.status().catch(() => ({ peers: [] }));

@@ -59,9 +59,9 @@ export function quickerVoter(
 }
 
 function canLead(peer: PeerStatus, { commitIndex }: RaftStatus, heardSince: number): boolean {
-  const { heardAt, lacksSpace, match, role, state } = peer;
+  const { heardAt, isWitness, lacksSpace, match, role, state } = peer;
   const isClose = match + CAUGHT_UP_WITHIN >= commitIndex && !lacksSpace;
-  return role === 'voter' && state === 'pipeline' && heardAt > heardSince && isClose;
+  return role === 'voter' && !isWitness && state === 'pipeline' && heardAt > heardSince && isClose;
 }
 
 /** While this server leads: hands leadership to a quicker voter when the disk of this server stays slow. */

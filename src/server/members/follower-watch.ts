@@ -38,10 +38,9 @@ function since(at: Instant, now: Instant): number {
 }
 
 function problemOf(peer: PeerStatus, now: Instant, electionTimeoutMs: number): string {
-  const { followedAt, heardAt, lacksSpace, lostLog, state } = peer;
+  const { followedAt, heardAt, lacksSpace, state } = peer;
   if (now - followedAt < BEHIND_AFTER_TIMEOUTS * electionTimeoutMs) return '';
   if (now - heardAt >= electionTimeoutMs) return 'it does not answer the leader';
-  if (lostLog) return 'it has lost its log; remove it and let it join with a new id';
   if (lacksSpace) return 'its disk is full';
   if (state === 'snapshot') return 'it is receiving a snapshot';
   return 'it answers, but writes nothing to its log';
@@ -64,6 +63,8 @@ export class FollowerWatch {
   readonly #parts: FollowerWatchParts;
   /** The problem of each member in the last warning about it. */
   readonly #warned = new Map<bigint, string>();
+  /** The members whose log has gone back, and about which this server has warned. */
+  #wentBack = new Set<bigint>();
   #timer: Timer | undefined;
   #stopped = false;
 
@@ -89,11 +90,23 @@ export class FollowerWatch {
       const raft = await status();
       const logs = raft === undefined ? [] : logsOfMembers(raft, clock.now(), electionTimeoutMs);
       for (const log of logs) this.#report(log);
+      this.#reportLosses(raft?.peers ?? []);
       const ids = new Set(logs.map(({ id }) => id));
       for (const id of this.#warned.keys()) if (!ids.has(id)) this.#warned.delete(id);
     } catch (error) {
       if (!this.#stopped) logger.warn({ err: error }, 'cannot check the logs of the members');
     }
+  }
+
+  #reportLosses(peers: readonly PeerStatus[]): void {
+    const ids = peers.filter(({ wentBack }) => wentBack).map(({ id }) => id);
+    for (const server of ids.filter((id) => !this.#wentBack.has(id))) {
+      this.#parts.logger.warn(
+        { server },
+        'a member has lost entries that it had acknowledged, and gets them again',
+      );
+    }
+    this.#wentBack = new Set(ids);
   }
 
   #report({ id: server, followedMs, lag, problem }: MemberLog): void {

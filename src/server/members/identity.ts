@@ -9,7 +9,7 @@ import { inspectDirectory } from '../../storage/inspect.ts';
 import { StartFailure } from '../process/start-failure.ts';
 import type { Config } from '../settings/config.ts';
 import { leaveOwnCluster } from './leave-own-cluster.ts';
-import { removeWrongData } from './renew.ts';
+import { setWrongDataAside } from './renew.ts';
 
 /** The id of the server that starts a cluster, unless --id is given. C servers use the same id. */
 const FIRST_ID = 1n as ServerId;
@@ -33,7 +33,7 @@ export async function establishIdentity(
   disk: Disk,
   claim: (address: string) => Promise<void>,
 ): Promise<Identity> {
-  await removeWrongData(directory, disk);
+  await setWrongDataAside(directory, disk);
   await leaveOwnCluster(config, directory, disk);
   const fresh = await isFresh(disk, directory.path);
   const remembered = await directory.identity();
@@ -59,6 +59,9 @@ export async function establishIdentity(
   }
   const { bootstrap: mayFound, cluster, join } = config;
   const foundsAlone = mayFound && join === undefined && cluster === undefined && !joining;
+  if (foundsAlone && config.witness) {
+    throw new StartFailure('a witness cannot be a cluster by itself: give it --cluster or --join');
+  }
   await claim(config.address);
   if (foundsAlone && !isLocal(config.address)) throw new StartFailure(needsCluster(config.address));
   // With --cluster a server that has lost its data starts with the same settings, and must not get the same id.

@@ -12,6 +12,8 @@ export interface MemberView extends Server {
   readonly lost: boolean;
   /** For how long the member has answered no question, in milliseconds. */
   readonly silentMs: number;
+  /** See --witness. The leader knows it of members that have answered to its log. */
+  readonly isWitness: boolean;
   /** The rack, zone or site of the member. Voters are spread over the failure domains. */
   readonly failureDomain: bigint;
   /** Members with a small weight are preferred. */
@@ -72,6 +74,9 @@ interface Situation {
  * 4. When there are too many voters, one of them becomes a standby or a spare. A cluster of two members has one voter and
  *    one standby: with two voters the loss of either member would stop it.
  * 5. When standbys are missing, spares become standbys. When there are too many standbys, one of them becomes a spare.
+ *
+ * Witnesses serve no clients. When only witnesses are left as voters, another member becomes a voter before all these rules, and the last
+ * voter that is no witness keeps its role.
  */
 export function nextRoleChange(
   members: readonly MemberView[],
@@ -88,6 +93,7 @@ export function nextRoleChange(
     standbys: targets.standbys,
   };
   const change =
+    addServingVoter(situation) ??
     dropLostVoter(situation) ??
     addVoter(situation) ??
     spreadVoters(situation) ??
@@ -98,9 +104,16 @@ export function nextRoleChange(
 
 type Wanted = Pick<RoleChange, 'member' | 'role' | 'because'>;
 
+function addServingVoter(situation: Situation): Wanted | undefined {
+  const { livingVoters } = situation;
+  if (livingVoters.length === 0 || livingVoters.some(serves)) return undefined;
+  const member = replacements(situation).find(serves);
+  return member && { member, role: 'voter', because: 'all other voters are witnesses' };
+}
+
 function dropLostVoter({ voters, livingVoters, mostVoters }: Situation): Wanted | undefined {
   const member = voters.find(({ lost }) => lost);
-  if (member === undefined || livingVoters.length === 0) return undefined;
+  if (member === undefined || !livingVoters.some(serves)) return undefined;
   const helps = voters.length % 2 === 0 || voters.length > mostVoters;
   return helps ? { member, role: 'spare', because: 'the voter is lost' } : undefined;
 }
@@ -126,12 +139,15 @@ function spreadVoters(situation: Situation): Wanted | undefined {
 function dropSurplusVoter(situation: Situation): Wanted | undefined {
   const { leader, livingVoters, mostVoters } = situation;
   if (livingVoters.length <= mostVoters) return undefined;
+  const isNeeded = (voter: MemberView): boolean =>
+    serves(voter) && livingVoters.filter(serves).length === 1;
   const [member] = livingVoters
-    .filter(({ id }) => id !== leader)
+    .filter((voter) => voter.id !== leader && !isNeeded(voter))
     .sort(
       (a, b) =>
         Number(a.answers) - Number(b.answers) ||
         inDomainOf(livingVoters, b) - inDomainOf(livingVoters, a) ||
+        Number(b.isWitness) - Number(a.isWitness) ||
         compare(b.weight, a.weight),
     );
   if (member === undefined) return undefined;
@@ -161,7 +177,7 @@ function balanceStandbys(situation: Situation): Wanted | undefined {
 
 /**
  * The members that could become voters, the best first. Members in a failure domain without a voter come first, then members
- * with a small weight, then standbys.
+ * that are no witnesses, then those with a small weight, then standbys.
  */
 function replacements(situation: Situation): MemberView[] {
   const others = situation.members.filter((member) => member.role !== 'voter' && !member.lost);
@@ -175,6 +191,7 @@ function preferred(
   return [...candidates].sort(
     (a, b) =>
       Math.min(1, inDomainOf(holders, a)) - Math.min(1, inDomainOf(holders, b)) ||
+      Number(a.isWitness) - Number(b.isWitness) ||
       compare(a.weight, b.weight) ||
       Number(b.role === 'standby') - Number(a.role === 'standby'),
   );
@@ -196,6 +213,10 @@ function quorumAfter(
 
 function living({ members }: Situation, wanted: Role): MemberView[] {
   return members.filter(({ role, lost }) => role === wanted && !lost);
+}
+
+function serves({ isWitness }: MemberView): boolean {
+  return !isWitness;
 }
 
 function isAnswering({ answers }: MemberView): boolean {

@@ -162,7 +162,7 @@ export class RoleManager {
   }
 
   #view(server: Server, raft: RaftStatus): MemberView {
-    const { clock, electionTimeoutMs, intervalMs, self } = this.#parts;
+    const { clock, consensus, electionTimeoutMs, intervalMs, self } = this.#parts;
     const now = clock.now();
     const poll = this.#polls.get(server.id);
     const { failureDomain, weight } = poll?.description ?? { failureDomain: 0n, weight: 0n };
@@ -181,6 +181,7 @@ export class RoleManager {
         failures >= LOST_AFTER_POLLS &&
         silentMs >= (LOST_AFTER_POLLS - 1) * intervalMs,
       silentMs,
+      isWitness: (server.id === self ? consensus.latest : follower)?.isWitness === true,
       failureDomain,
       weight,
     };

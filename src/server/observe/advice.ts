@@ -18,13 +18,32 @@ export function adviceFor(
   const advice = [
     ...(lacking > 0 ? [adviceForMajority(missing, lacking)] : []),
     ...(isElecting ? ['no server leads: an election takes some seconds, so look again'] : []),
+    ...adviceForWitness(overview),
+    ...members.filter(({ hasSetAside }) => hasSetAside).map(adviceForAside),
     // Without a majority an empty server cannot replace anything.
     ...(lacking > 0 ? [] : members.filter(({ answers }) => !answers).map(adviceForSilent)),
     ...members.flatMap(adviceForWorking),
     ...adviceForVersions(members),
   ];
   if (advice.length > 0 || survives !== 0) return advice;
+  if (voters.filter(({ isWitness }) => !isWitness).length === 1 && voters.length > 2) {
+    return ['the loss of the only server that is no witness stops the writes: add another'];
+  }
   return ['the loss of one server stops the writes: three voters survive it, so add servers'];
+}
+
+function adviceForWitness({ leader, members }: Omit<ClusterOverview, 'advice'>): string[] {
+  if (!members.some(({ id, isWitness }) => isWitness && id === leader?.id)) return [];
+  const next = members.find(({ answers, isWitness }) => answers && !isWitness);
+  return [
+    next === undefined
+      ? 'only witnesses answer, and they serve no clients: start another server'
+      : `the witness leads until ${next.address} has caught up: clients wait, so look again`,
+  ];
+}
+
+function adviceForAside({ address }: MemberOverview): string {
+  return `${address} had other data than the cluster, which may have LOST ACKNOWLEDGED WRITES: \`dqlited status\` on that server says how to read the files that it has set aside`;
 }
 
 /** @param lacking how many of the missing voters must return, so that a majority is there */

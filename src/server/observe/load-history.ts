@@ -16,18 +16,23 @@ const KEPT = 180;
 export class LoadHistory {
   readonly #moments: LoadMoment[] = [];
   readonly #read: () => Load;
+  readonly #timer: NodeJS.Timeout;
   #before: Load;
 
   /** @param read tells what the server has done since its start */
   constructor(read: () => Load) {
     this.#read = read;
     this.#before = read();
-    setInterval(() => this.#look(), INTERVAL_MS).unref();
+    this.#timer = setInterval(() => this.#look(), INTERVAL_MS).unref();
   }
 
   /** The oldest first. */
   get moments(): readonly LoadMoment[] {
     return this.#moments;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
   }
 
   #look(): void {

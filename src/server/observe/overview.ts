@@ -9,6 +9,10 @@ export type MemberOverview = {
   readonly id: bigint;
   readonly address: string;
   readonly role: string;
+  /** See --witness. Absent, too, when the member does not answer. */
+  readonly isWitness?: true;
+  /** Its data directory has files that differed from those of the cluster. */
+  readonly hasSetAside?: true;
   /** `leader`, `follower` and so on. Undefined when the member does not answer, or is a C server. */
   readonly state: string | undefined;
   readonly answers: boolean;
@@ -60,8 +64,13 @@ export function overviewOf(parts: OverviewParts): ClusterOverview {
   const leader = known.find(({ id }) => reports.has(id));
   const voters = members.filter(({ role }) => role === 'voter');
   const working = voters.filter(({ answers, problem }) => answers && problem === undefined);
-  const spare = working.length - majority(voters.length);
-  const survives = leader === undefined || spare < 0 ? undefined : spare;
+  // One member that is no witness has to be left. A standby becomes a voter then.
+  const serving = members.filter(
+    ({ answers, isWitness, role }) => answers && !isWitness && role !== 'spare',
+  );
+  const spare = Math.min(working.length - majority(voters.length), serving.length - 1);
+  const serves = leader !== undefined && reports.get(leader.id)?.isWitness !== true;
+  const survives = serves && spare >= 0 ? spare : undefined;
   const overview = { cluster, leader, members, survives };
   return { ...overview, advice: adviceFor(overview, parts.waitsBecause) };
 }
@@ -75,7 +84,11 @@ function memberOf(
   const isBehind = log !== undefined && log.problem !== '';
   const unreachable = report?.member?.unreachable ?? [];
   return {
-    ...{ id, address, role },
+    id,
+    address,
+    role,
+    ...(report?.isWitness && { isWitness: true }),
+    ...(report?.member?.hasSetAside && { hasSetAside: true }),
     answers: report !== undefined,
     isEmpty: empty.has(id),
     state: report?.member?.state,

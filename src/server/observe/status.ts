@@ -25,6 +25,8 @@ export type Status = {
   readonly lacksSpace: boolean;
   readonly state: string;
   readonly role: string | undefined;
+  /** See --witness. Undefined: an older version. */
+  readonly isWitness?: boolean;
   readonly term: number;
   readonly leader: { readonly id: bigint; readonly address: string } | undefined;
   readonly ready: boolean;
@@ -32,6 +34,8 @@ export type Status = {
   readonly noLeaderBecause: string | undefined;
   /** Why this server has stopped applying the log to its databases. Undefined when it has not. */
   readonly stoppedBecause: string | undefined;
+  /** The folders with data that differed from that of the cluster. Undefined: an older version. */
+  readonly setAside?: readonly AsideStatus[];
   readonly lastIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
@@ -49,6 +53,16 @@ export type Status = {
   readonly servers: readonly ServerStatus[];
   /** How many more voters may fail before writes stop. Undefined unless this server leads. */
   readonly toleratedFailures: number | undefined;
+};
+
+/** A folder with files that this server has set aside. It is a data directory. */
+export type AsideStatus = {
+  readonly path: string;
+  /** The id that this server had. */
+  readonly server: string;
+  /** When, as ISO 8601 writes it. */
+  readonly at: string;
+  readonly why: string;
 };
 
 /** The archive of the cluster, as this server knows it. */

@@ -24,11 +24,13 @@ export function introductionIn(
   hosts: Introduction['hosts'],
 ): Introduction {
   const isNamed = meant !== undefined && meant.cluster !== '';
+  const abilities = meant?.abilities ?? 0n;
   return {
     id: id as ServerId,
     address,
     ...(isNamed ? { cluster: meant.cluster, meant: meant.id } : {}),
-    comparesPages: ((meant?.abilities ?? 0n) & peerAbilities.comparesPages) !== 0n,
+    comparesPages: (abilities & peerAbilities.comparesPages) !== 0n,
+    ...((abilities & peerAbilities.isWitness) !== 0n && { isWitness: true }),
     hosts,
   };
 }

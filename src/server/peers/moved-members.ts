@@ -13,7 +13,7 @@ export interface MovedMembersParts {
   readonly listed: () => Promise<readonly string[]>;
   readonly limits: Pick<PeerLimits, 'askTimeoutMs' | 'searchIntervalMs'>;
   readonly clock: Clock;
-  readonly questions: Pick<PeerQuestions, 'identity'>;
+  readonly questions: Pick<PeerQuestions, 'identity' | 'listens'>;
 }
 
 /**
@@ -67,10 +67,20 @@ export class MovedMembers {
     const member = this.#members.find((one) => one.id === id);
     if (member === undefined || cluster === undefined || cluster !== this.cluster) return false;
     if (this.#isAnother(sender, member)) return false;
-    const [here, there] = await Promise.all([this.#ask(address), this.#ask(member.address)]);
+    const [here, isThere] = await Promise.all([this.#ask(address), this.#mayRun(member)]);
     // Two servers run with copies of one data directory. They must not vote as one.
-    if (there?.id === id && there.address === member.address) return false;
-    return here?.id === id && here.cluster === cluster;
+    return !isThere && here?.id === id && here.cluster === cluster;
+  }
+
+  /** Whether the member answers at its address in the configuration, or a process that listens there is too slow to say who it is. */
+  async #mayRun({ address, id }: Server): Promise<boolean> {
+    const { clock, limits, questions } = this.#parts;
+    const askedAt = clock.now();
+    const there = await this.#ask(address);
+    if (there !== undefined) return there.id === id && there.address === address;
+    if (clock.now() - askedAt < limits.askTimeoutMs / 2) return false;
+    const listens = (signal: AbortSignal) => questions.listens(address, signal);
+    return (await inTime(clock, limits.askTimeoutMs, listens)) === true;
   }
 
   /**

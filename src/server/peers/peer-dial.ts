@@ -43,7 +43,8 @@ export function introduction(self: Sender, to: ServerId, cluster = ''): Buffer {
   const writer = new Writer();
   const at = writer.take(8);
   writer.bytes.writeBigUInt64LE(PROTOCOL_VERSION, at);
-  const meant = { cluster, id: to, abilities: peerAbilities.comparesPages };
+  const abilities = peerAbilities.comparesPages | (self.isWitness ? peerAbilities.isWitness : 0n);
+  const meant = { cluster, id: to, abilities };
   requests.write(writer, { kind: 'connect', id: self.id, address: self.address, meant });
   return writer.takeBytes();
 }

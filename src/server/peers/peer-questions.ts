@@ -1,5 +1,6 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { leaderKnownBy, membersKnownBy, reportOf } from '../../admin/cluster.ts';
+import { isListening } from '../../admin/listening.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Sender } from '../../raft/events.ts';
@@ -13,6 +14,8 @@ export interface PeerQuestions {
   leader(address: string, signal: AbortSignal): Promise<Sender | undefined>;
   /** Who the server is, and the name of its cluster. Rejects when it is a C server. */
   identity(address: string, signal: AbortSignal): Promise<Introduction>;
+  /** See `isListening`. */
+  listens(address: string, signal: AbortSignal): Promise<boolean>;
 }
 
 /** Asks another server. Resolves to undefined when it does not answer within `timeoutMs`. */
@@ -48,5 +51,6 @@ export function questionsWith(dial: Dial): PeerQuestions {
       const report = await reportOf(address, undefined, signal, dial);
       return { id: report.id, address: report.address, cluster: report.cluster };
     },
+    listens: isListening,
   };
 }

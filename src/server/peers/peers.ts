@@ -227,7 +227,10 @@ export class Peers implements Transport {
   }
 
   /** Reads the messages of a member. Answers go to `address`, where the member has proved to be. */
-  #admit({ stream, sender: { comparesPages, id }, leftover }: Newcomer, address: string): void {
+  #admit(
+    { stream, sender: { comparesPages, id, isWitness }, leftover }: Newcomer,
+    address: string,
+  ): void {
     this.#moved.found(id, address);
     if (comparesPages === true) this.#comparing.add(id);
     else this.#comparing.delete(id);
@@ -238,7 +241,7 @@ export class Peers implements Transport {
       this.#links.get(id)?.suspect();
     }
     this.#links.get(id)?.hurry();
-    const sender = { id, address };
+    const sender = { id, address, ...(isWitness && { isWitness }) };
     const connection = new PeerConnection(stream, sender, this.#connectionParts(), (error) => {
       const wasNewest = this.#inbound.get(id) === connection;
       if (wasNewest) this.#inbound.delete(id);

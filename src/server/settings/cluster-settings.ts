@@ -34,6 +34,13 @@ export const clusterSettings = {
     doc: 'Whether a server with a local address and an empty data directory starts a new cluster',
     note: 'If not, it waits until `dqlited cluster add` adds it to a cluster.',
   }),
+  witness: setting({
+    kind: flag,
+    fallback: false,
+    group: 'cluster',
+    doc: 'Whether this server only votes and keeps the data: it serves no clients, and does not stay leader',
+    note: 'For a small third machine beside two servers. It needs as much disk space as they do, but little memory: see [operations](operations.md#two-servers-and-a-witness).',
+  }),
   networkLatency: setting({
     kind: time('MS', 1, hour),
     fallback: 200,

@@ -101,6 +101,13 @@ export const settings = {
     doc: 'Size of the log, in bytes, after which the server writes a snapshot',
     note: 'The server writes one earlier when it reaches --snapshot-threshold. After a snapshot at most this much of the older log stays. With databases of more than 64 MiB, more of it stays on the disk: up to the size of the databases. Databases of eight times this size get a checkpoint after 1/32 of it, so that a start is short.',
   }),
+  maxCatchUpLog: setting({
+    kind: size(0, 1024 * gibibyte),
+    fallback: 4 * gibibyte,
+    group: 'storage',
+    doc: 'How much older log the leader keeps for a server that catches up after a snapshot, in bytes',
+    note: 'A server that lacks more gets another snapshot. The leader keeps nothing for it while the disk is full.',
+  }),
   autoRecovery: setting({
     kind: flag,
     fallback: false,
@@ -201,7 +208,7 @@ export const settings = {
   }),
   memory: optional({
     kind: size(1024 ** 2, 2 ** 44),
-    unset: 'half of the memory of the machine or the container',
+    unset: 'half of the memory of the machine or the container; 16 MiB on a witness',
     group: 'limits',
     doc: 'Memory for pages of databases; pages that do not fit are read from the disk when somebody needs them',
     note: 'Pages that small transactions have changed stay in memory until the next checkpoint. A write fails if they would take twice this memory. Large transactions use the disk: see [operations](operations.md#large-transactions). Besides, a server takes about 350 MiB: give less on a small machine.',

@@ -7,8 +7,9 @@ import { loadHashing } from '../../base/hashing.ts';
 import type { ServerId } from '../../base/ids.ts';
 import { connectTo } from '../../native/endpoints.ts';
 import { system } from '../../native/system.ts';
-import type { Server } from '../../protocol/log.ts';
+import type { EntryName, Server } from '../../protocol/log.ts';
 import type { Ticket } from '../../raft/events.ts';
+import { CommitNote, readCommitNote } from '../../storage/commit-note.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import { RaftNode } from '../consensus/raft-node.ts';
 import { practiseRaft } from '../consensus/raft-practice.ts';
@@ -60,6 +61,7 @@ class RaftWorker {
   /** Undefined: the servers speak with each other in plain text. */
   readonly #tls: PeerTls | undefined;
   readonly #store: DiskRaftStore;
+  readonly #note: CommitNote;
   readonly #self: ServerId;
   #watch: MainThreadWatch | undefined;
   #feed: LogFeed | undefined;
@@ -82,20 +84,27 @@ class RaftWorker {
     const store = openRaftStore(data.storage, nodeClock, logger);
     this.#store = store;
     this.#self = data.node.self.id;
+    const { directory } = data.storage;
+    this.#note = new CommitNote(directory, nodeClock);
+    const raft = { ...data.node.raft, committedBefore: readCommitNote(directory) };
     this.#end = new NodeEnd(
       channel,
       new SharedLease(nodeClock, data.lease),
       (parts) =>
-        new RaftNode(data.node, {
-          ...parts,
-          store: awaitingSnapshots(store),
-          clock: nodeClock,
-          random: randomFromSystem(),
-          logger,
-          fatal: (error) => this.#fatal(error),
-          trace: openTrace(data.trace),
-          ...(tls === undefined ? {} : { dial: tls.dial, questions: tls.questions }),
-        }),
+        new RaftNode(
+          { ...data.node, raft },
+          {
+            ...parts,
+            onApplied: (entry) => this.#applied(entry),
+            store: awaitingSnapshots(store),
+            clock: nodeClock,
+            random: randomFromSystem(),
+            logger,
+            fatal: (error) => this.#fatal(error),
+            trace: openTrace(data.trace),
+            ...(tls === undefined ? {} : { dial: tls.dial, questions: tls.questions }),
+          },
+        ),
     );
     store.checkpointPace.onDue = () => this.#end.node.driver.wantSnapshot();
     this.#relay = new RelayReceiver((message) => channel.post({ type: 'relay', message }));
@@ -121,6 +130,12 @@ class RaftWorker {
   /** See `Driver.rest`. */
   rest(): void {
     this.#end.node.driver.rest();
+  }
+
+  /** A server that is alone meets no other history. */
+  #applied({ index, term }: EntryName): void {
+    const members = this.#end.node.driver.transition?.configuration.servers.length ?? 0;
+    if (members > 1) this.#note.committed({ index, term });
   }
 
   #leads(): boolean {
@@ -251,6 +266,7 @@ class RaftWorker {
     for (const socket of this.#sockets.values()) socket.destroy();
     try {
       await this.#end.node.stop();
+      await this.#note.close();
     } catch (error) {
       return this.#fatal(error);
     }

@@ -1,0 +1,53 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Gateway } from '../../gateway/gateway.ts';
+import type { Exchange } from './exchange.ts';
+import { HttpError } from './http-error.ts';
+import { isEncrypted } from './origin.ts';
+import type { Route } from './route.ts';
+
+/** What `redirectedRoutes` works with. */
+export interface WitnessParts {
+  readonly gateway: Gateway;
+  /** The servers speak HTTP on the addresses that the cluster knows. */
+  readonly httpOnMainPort: boolean;
+  /** How long clients wait for a leader. */
+  readonly waitMs: number;
+}
+
+/** The pause before the leader is looked for again. */
+const PAUSE_MS = 50;
+
+/** The routes for SQL on a witness: they send the client to the leader. Requests and answers do not pass the small memory of a witness. */
+export function redirectedRoutes(routes: readonly Route[], parts: WitnessParts): Route[] {
+  const handle = (exchange: Exchange): Promise<void> => redirect(exchange, parts);
+  return routes.map((route) => (route.needs === 'nothing' ? route : { ...route, handle }));
+}
+
+async function redirect({ request, response }: Exchange, parts: WitnessParts): Promise<void> {
+  const refusal = 'this server is a witness, and serves no clients';
+  // The client must be able to finish its request, or it may not read the answer.
+  request.resume();
+  const leader = await servingLeader(parts);
+  if (leader === undefined)
+    throw new HttpError(503, 'WITNESS', `${refusal}; no other server leads`);
+  const message = `${refusal}; ${leader} leads`;
+  if (!parts.httpOnMainPort || leader.startsWith('@')) {
+    throw new HttpError(421, 'WITNESS', message, { leader });
+  }
+  const scheme = isEncrypted(request.socket) ? 'https' : 'http';
+  response.setHeader('location', `${scheme}://${leader}${request.url}`);
+  throw new HttpError(307, 'WITNESS', message, { leader });
+}
+
+/** The address of the leader, unless that is a witness. Undefined: there is none in time. */
+async function servingLeader({ gateway, waitMs }: WitnessParts): Promise<string | undefined> {
+  const { cluster, consensus } = gateway.shared;
+  const deadline = performance.now() + waitMs;
+  while (performance.now() < deadline) {
+    // Spares hear nothing from the leader, so they ask.
+    const leader = consensus.latest.leader ?? (await cluster.findLeader());
+    if (leader !== undefined && !leader.isWitness) return leader.address;
+    await pause(PAUSE_MS);
+  }
+  return undefined;
+}

@@ -1,0 +1,172 @@
+import { execFile } from 'node:child_process';
+import { cp, readdir, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import t, { type Test } from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
+import { Cluster } from '../../src/admin/cluster.ts';
+import { askControl } from '../../src/server/observe/control.ts';
+import { program, temporaryDirectory } from '../support/daemon.ts';
+import { freePort, startServer } from '../support/server-process.ts';
+import { ciOnly } from '../support/settings.ts';
+import { until } from '../support/until.ts';
+import { Listed, untilThreeVoters } from './listed.ts';
+
+// On a busy machine this takes several times as long.
+t.setTimeout(300_000);
+
+const run = promisify(execFile);
+/** So many acknowledged writes are only on the old leader in the end. */
+const LOST = 20;
+
+/** How the two histories come about. */
+interface Fork {
+  /** How many writes the second history has. */
+  readonly writes: number;
+  /** How the old leader is away meanwhile. */
+  readonly away: 'paused' | 'stopped';
+  readonly flags?: readonly string[];
+}
+
+async function write(servers: readonly string[], sql: string, times = 1): Promise<void> {
+  const database = await connect({ servers, database: 'app', timeoutMs: 60_000 });
+  for (let count = 0; count < times; count++) await database.exec(sql);
+  await database.close();
+}
+
+/** The rows of both tables in the databases of one server. Undefined: it does not answer. */
+async function rowsOn(t: Test, address: string): Promise<string | undefined> {
+  const file = join(await temporaryDirectory(t), 'app.db');
+  return run(program, ['dump', '--from', address, 'app', file]).then(
+    () => rowsIn(file),
+    () => undefined,
+  );
+}
+
+async function rowsIn(file: string): Promise<string> {
+  const sql = "SELECT (SELECT count(*) FROM t) || '+' || (SELECT count(*) FROM u)";
+  return (await run('sqlite3', [file, sql])).stdout.trim();
+}
+
+function signal(servers: Listed, at: number, name: NodeJS.Signals): void {
+  process.kill(servers.processes[at]?.processId as number, name);
+}
+
+/** Copies the directory of a server as a snapshot of its machine would. The returned function puts the copy back. */
+async function copyOf(servers: Listed, at: number): Promise<() => Promise<void>> {
+  const directory = servers.directory(at);
+  signal(servers, at, 'SIGSTOP');
+  await cp(directory, `${directory}-copy`, {
+    recursive: true,
+    filter: (path) => !path.endsWith('.sock'),
+  });
+  signal(servers, at, 'SIGCONT');
+  return async () => {
+    await servers.kill(at);
+    await rm(directory, { recursive: true });
+    await rename(`${directory}-copy`, directory);
+  };
+}
+
+/** A cluster with two empty tables on all servers. The first of `order` leads. */
+async function started(t: Test, flags: readonly string[] = []) {
+  const servers = await Listed.of(t, 3, ['--slow-disk-handover', '0', ...flags]);
+  await servers.startAll();
+  await untilThreeVoters(servers);
+  await write(servers.addresses, 'CREATE TABLE t (v); CREATE TABLE u (v)');
+  for (const address of servers.addresses) await untilRows(t, address, '0+0');
+  const a = servers.addresses.indexOf(await new Cluster(servers.addresses).leader());
+  return { servers, order: [a, (a + 1) % 3, (a + 2) % 3] as const };
+}
+
+async function untilRows(t: Test, address: string, wanted: string): Promise<void> {
+  let rows: string | undefined;
+  await until(
+    async () => {
+      rows = await rowsOn(t, address);
+      return rows === wanted;
+    },
+    () => `${address} has the rows ${wanted}, not ${rows}`,
+  );
+}
+
+/** Resolves to the old leader, when it has the data of the others. */
+async function forked(t: Test, { away, flags, writes }: Fork) {
+  const { servers, order } = await started(t, flags);
+  const [a, b, c] = order;
+  const [old = '', ...others] = order.map((at) => servers.addresses[at] as string);
+  const putBack = await copyOf(servers, b);
+  await servers.kill(c);
+  await write([old], 'INSERT INTO t VALUES (1)', LOST);
+  await servers.kill(b);
+  if (away === 'paused') signal(servers, a, 'SIGSTOP');
+  else await servers.processes[a]?.stop();
+  await putBack();
+  await servers.startAll([b, c]);
+  await write(others, 'INSERT INTO u VALUES (1)', writes);
+  if (away === 'paused') signal(servers, a, 'SIGCONT');
+  else await servers.start(a);
+  await untilRows(t, old, `0+${writes}`);
+  return { servers, a, b };
+}
+
+/** Runs the commands that `dqlited status` prints, with a free port. Resolves to the rows in the file that they write. */
+async function readAside(t: Test, status: string): Promise<string> {
+  const port = await freePort();
+  const cwd = await temporaryDirectory(t);
+  const [recover = [], start = [], dump = []] = [
+    ...status.matchAll(/^ {2}dqlited (.*?)( &)?$/gm),
+  ].map(([, line = '']) => line.replaceAll(':9099', `:${port}`).split(' '));
+  await run(program, recover, { cwd });
+  const reader = await startServer({ command: program, args: start, port, ready: 'ready' });
+  t.teardown(() => reader.kill());
+  await run(program, dump, { cwd, timeout: 60_000 });
+  return rowsIn(join(cwd, 'recovered/app.db'));
+}
+
+const forks: Record<string, Fork> = {
+  'a longer history': { writes: 40, away: 'paused' },
+  'a shorter history, after a restart': {
+    writes: 3,
+    away: 'stopped',
+    flags: ['--stop-timeout', '500'],
+  },
+  'a history of which the leader has only a snapshot': {
+    writes: 150,
+    away: 'paused',
+    flags: ['--snapshot-threshold', '16', '--snapshot-trailing', '16'],
+  },
+};
+
+for (const [at, [name, fork]] of Object.entries(forks).entries()) {
+  const title = `a server that meets ${name} sets its files aside, and gets the data anew`;
+  t.test(title, at === 0 ? {} : ciOnly, async (t) => {
+    const { a, b, servers } = await forked(t, fork);
+    const statusOn = async (server: number): Promise<string> =>
+      (await run(program, ['status', '--data-dir', servers.directory(server)])).stdout;
+    const elsewhere = await statusOn(b);
+    t.match(elsewhere, `next: ${servers.addresses[a]} had other data than the cluster`);
+    t.notMatch(elsewhere, 'all is well');
+    t.equal(await readAside(t, await statusOn(a)), `${LOST}+0`, 'the lost writes can be read');
+
+    // The server is a voter as before: the cluster goes on without another one.
+    await servers.kill(b);
+    await write(servers.addresses, 'INSERT INTO u VALUES (1)');
+    const names = await readdir(servers.directory(a));
+    t.equal(names.filter((one) => one.startsWith('aside-')).length, 1);
+  });
+}
+
+t.test('a follower whose directory went back catches up by itself', async (t) => {
+  const { servers, order } = await started(t);
+  const [, b] = order;
+  const address = servers.addresses[b] as string;
+  const putBack = await copyOf(servers, b);
+  await write(servers.addresses, 'INSERT INTO t VALUES (1)', LOST);
+  await untilRows(t, address, `${LOST}+0`);
+  await putBack();
+  await servers.start(b);
+  await untilRows(t, address, `${LOST}+0`);
+  const { setAside } = await askControl(servers.directory(b), 'status', 10_000);
+  t.strictSame(setAside, []);
+});

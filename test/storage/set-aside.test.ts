@@ -1,0 +1,63 @@
+import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import type { Index, Term } from '../../src/base/ids.ts';
+import { nodeClock } from '../../src/server/process/node-clock.ts';
+import { CommitNote, readCommitNote } from '../../src/storage/commit-note.ts';
+import { asideFolders, finishAside, markAside } from '../../src/storage/set-aside.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+
+const segment = '0000000000000001-0000000000000042';
+const moved = [
+  segment,
+  'checkpoint',
+  'committed',
+  'open-1',
+  'snapshot-2-9-1',
+  'snapshot-2-9-1.meta',
+];
+const copied = ['cluster.yaml', 'info.yaml', 'metadata1'];
+/** The files as release 0.2.0 writes them. */
+const stored = {
+  record: '{"server":"7","cluster":"c1","at":"2026-12-26T15:54:16.479Z","why":"a test","term":3}\n',
+  note: '0000000000000042 0000000000000002\n',
+};
+const folderName = 'aside-20261226T155416479Z';
+
+t.test('a start goes on with files that a crash has left half moved, and loses none', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const folder = join(directory, folderName);
+  for (const name of [...moved, ...copied, 'only-tls'])
+    await writeFile(join(directory, name), name);
+  await markAside(directory, JSON.parse(stored.record));
+  t.equal(await readFile(join(directory, 'aside.json'), 'utf8'), stored.record);
+  await mkdir(folder);
+  await rename(join(directory, segment), join(folder, segment));
+  await writeFile(join(folder, 'info.yaml.tmp'), 'inf');
+  t.strictSame(await asideFolders(directory), []);
+
+  await finishAside(directory);
+  t.strictSame((await readdir(directory)).sort(), [folderName, ...copied, 'only-tls']);
+  for (const name of [...moved, ...copied])
+    t.equal(await readFile(join(folder, name), 'utf8'), name);
+  t.strictSame(await asideFolders(directory), [{ ...JSON.parse(stored.record), path: folder }]);
+
+  // A server that is started on the folder leaves the files where they are.
+  await finishAside(folder);
+  t.strictSame((await readdir(folder)).sort(), [...moved, ...copied, 'why.json'].sort());
+});
+
+t.test(
+  'the note of a committed entry has the newest one, and is ignored when damaged',
+  async (t) => {
+    const directory = await temporaryDirectory(t);
+    t.equal(readCommitNote(directory), undefined);
+    const note = new CommitNote(directory, nodeClock);
+    for (const index of [40, 41, 42]) note.committed({ index: index as Index, term: 2 as Term });
+    await note.close();
+    t.equal(await readFile(join(directory, 'committed'), 'utf8'), stored.note);
+    t.strictSame(readCommitNote(directory), { index: 42, term: 2 });
+    await writeFile(join(directory, 'committed'), stored.note.slice(0, 30));
+    t.equal(readCommitNote(directory), undefined);
+  },
+);
