@@ -25,6 +25,12 @@ export interface ServerSettings {
    */
   readonly httpOnMainPort?: boolean;
   /**
+   * Whether an unknown name in double quotes counts as a string.
+   * Switch it off on all servers, so that a misspelt column is an error. Views and triggers that rely on it then fail.
+   * Default: `true`
+   */
+  readonly doubleQuotedStrings?: boolean;
+  /**
    * Whether clients of libSQL get SQLITE_CONSTRAINT_UNIQUE instead of SQLITE_CONSTRAINT.
    * The same for all extended result codes of SQLite. Some programs expect them, for example Payload.
    * Default: `false`

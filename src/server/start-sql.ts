@@ -92,5 +92,6 @@ function engineLimits(config: Config): Partial<EngineLimits> {
     temporaryBytes: config.maxTemporarySize,
     temporaryFileBytes: Math.floor(memoryForData(config) / 32),
     temporaryUse: newUse(),
+    doubleQuotedStrings: config.doubleQuotedStrings,
   };
 }

@@ -7,6 +7,7 @@ import type { SqliteConnection } from './connection.ts';
 import { outOfMemory } from './connection-errors.ts';
 import { isOnlyCompiled, type Settings } from './connection-settings.ts';
 import type { Statement } from './engine.ts';
+import { quotedName } from './own-sql.ts';
 import { isDeterministic } from './sqlite-failures.ts';
 
 /** The content of a temporary database: that of temporary tables, which is named `temp`, or an attached one. */
@@ -104,7 +105,7 @@ function* writeTemporary(
       copy.close();
     }
   }
-  for (const name of present) if (name !== 'temp') run(connection, `DETACH ${quoted(name)}`);
+  for (const name of present) if (name !== 'temp') run(connection, `DETACH ${quotedName(name)}`);
 }
 
 /**
@@ -113,12 +114,12 @@ function* writeTemporary(
  */
 function attach(connection: SqliteConnection, name: string, isPresent: boolean): void {
   if (isPresent && !isUnwritten(connection, name)) return;
-  if (isPresent) run(connection, `DETACH ${quoted(name)}`);
-  run(connection, `ATTACH '' AS ${quoted(name)}`);
+  if (isPresent) run(connection, `DETACH ${quotedName(name)}`);
+  run(connection, `ATTACH '' AS ${quotedName(name)}`);
 }
 
 function isUnwritten(connection: SqliteConnection, name: string): boolean {
-  const statement = compile(connection, `PRAGMA ${quoted(name)}.page_count`);
+  const statement = compile(connection, `PRAGMA ${quotedName(name)}.page_count`);
   try {
     return statement?.step() === true && statement.columnInteger(0) === 0n;
   } finally {
@@ -195,8 +196,4 @@ function run(connection: SqliteConnection, sql: string): void {
   } finally {
     statement?.finalize();
   }
-}
-
-function quoted(name: string): string {
-  return `"${name.replaceAll('"', '""')}"`;
 }

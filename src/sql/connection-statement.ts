@@ -6,8 +6,7 @@ import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/linear-memory.ts';
 import { resultCode } from '../vfs/sqlite-codes.ts';
 import type { SqliteConnection } from './connection.ts';
-import { outOfMemory, outOfRange } from './connection-errors.ts';
-import type { PresentedAnswer } from './connection-pragmas.ts';
+import { outOfMemory } from './connection-errors.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import { limitReached } from './engines/row-packer.ts';
 import { isRebuilt, withoutForeignKeys } from './table-rebuild.ts';
@@ -254,112 +253,7 @@ export class SqliteStatement implements Statement {
   }
 }
 
-/** A statement whose result this server knows already: at most one row. */
-export class ConstantStatement implements Statement {
-  #shape: RowShape | undefined;
-  readonly memoryBytes = 0;
-  readonly sql: Uint8Array;
-  readonly parameterCount = 0;
-  readonly readOnly = true;
-  readonly connectionBound = true;
-  readonly controls = false;
-  readonly hasLongSteps = false;
-  readonly volatile = false;
-  readonly analyzes = false;
-  readonly explains = false;
-  readonly confirms: boolean;
-  readonly #names: readonly string[];
-  readonly #values: readonly (number | string)[];
-  #stepped = false;
-
-  constructor({ row = {}, confirms }: PresentedAnswer, sql: Uint8Array) {
-    this.sql = sql;
-    this.confirms = confirms;
-    this.#names = Object.keys(row);
-    this.#values = Object.values(row);
-  }
-
-  get columnCount(): number {
-    return this.#names.length;
-  }
-
-  get repeats(): boolean {
-    return this.columnCount === 0;
-  }
-
-  parameterName(): undefined {
-    return undefined;
-  }
-
-  bindInteger(): void {
-    throw outOfRange();
-  }
-
-  bindFloat(): void {
-    throw outOfRange();
-  }
-
-  bindText(): void {
-    throw outOfRange();
-  }
-
-  bindBlob(): void {
-    throw outOfRange();
-  }
-
-  bindNull(): void {
-    throw outOfRange();
-  }
-
-  clearBindings(): void {}
-
-  step(): boolean {
-    const hasRow = this.columnCount > 0 && !this.#stepped;
-    this.#stepped = hasRow;
-    return hasRow;
-  }
-
-  reset(): void {
-    this.#stepped = false;
-  }
-
-  finalize(): void {}
-
-  columnName(column: number): Uint8Array {
-    return Buffer.from(this.#names[column] ?? '');
-  }
-
-  columnDeclaredType(): undefined {
-    return undefined;
-  }
-
-  get shape(): RowShape {
-    this.#shape ??= RowShape.of(this);
-    return this.#shape;
-  }
-
-  packRows(_shape: RowShape, onRow: boolean): PackedRows {
-    return valueByValue(this, onRow);
-  }
-
-  columnType(column: number): StorageClass {
-    return typeof this.#values[column] === 'number' ? storageClass.integer : storageClass.text;
-  }
-
-  columnInteger(column: number): bigint {
-    return BigInt(this.#values[column] ?? 0);
-  }
-
-  columnFloat(column: number): number {
-    return Number(this.#values[column] ?? 0);
-  }
-
-  columnBytes(column: number): Uint8Array {
-    return Buffer.from(String(this.#values[column] ?? ''));
-  }
-}
-
 /** Packs no rows. Makes a step if necessary, so that the caller can read the values of the next row one by one. */
-function valueByValue(statement: Statement, onRow: boolean): PackedRows {
+export function valueByValue(statement: Statement, onRow: boolean): PackedRows {
   return { rowCount: 0, end: onRow || statement.step() ? 'row' : 'done' };
 }

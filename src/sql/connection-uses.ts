@@ -44,13 +44,13 @@ const ownFunctions: ReadonlySet<string> = new Set([
  */
 const longFunctions: ReadonlySet<string> = new Set(
   `char concat concat_ws format glob group_concat hex instr like lower ltrim printf quote randomblob replace
-  rtrim soundex string_agg trim unhex upper zeroblob`.split(/\s+/),
+  regexp rtrim sha256 soundex string_agg trim unhex upper zeroblob`.split(/\s+/),
 );
 
 /** SQL functions whose result differs from run to run. */
 const volatileFunctions: ReadonlySet<string> = new Set(
   `random randomblob date time datetime julianday strftime unixepoch timediff current_date current_time
-  current_timestamp`.split(/\s+/),
+  current_timestamp uuid4 uuid7`.split(/\s+/),
 );
 
 /** Virtual tables that show the state of the SQL connection. */
@@ -95,6 +95,8 @@ export class ConnectionUses {
   attaches = false;
   /** The table of the main database that the present statement drops, one character for each byte. */
   drops: string | undefined;
+  /** The present statement calls `libsql_vector_idx`. */
+  namesVectorIndex = false;
   /** How many pragmas SQLite has compiled for the present statement. Virtual tables run pragmas of their own. */
   pragmaCount = 0;
 
@@ -120,6 +122,7 @@ export class ConnectionUses {
     this.introspects = false;
     this.attaches = false;
     this.drops = undefined;
+    this.namesVectorIndex = false;
     this.pragmaCount = 0;
   }
 
@@ -182,6 +185,7 @@ export class ConnectionUses {
     this.bound ||= ownFunctions.has(name);
     this.hasLongSteps ||= longFunctions.has(name) || name.startsWith('json');
     this.volatile ||= volatileFunctions.has(name);
+    this.namesVectorIndex ||= name === 'libsql_vector_idx';
   }
 
   #notePragma(name: string, argument: string | undefined, isOfTemporary: boolean): void {

@@ -1,11 +1,13 @@
 import { DqliteError } from '../base/errors.ts';
-import { firstKeyword } from '../base/sql-kinds.ts';
+import { firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { MainFile } from '../vfs/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/paged-database.ts';
 import { resultCode } from '../vfs/sqlite-codes.ts';
 import type { Version } from '../vfs/version.ts';
 import type { PragmaAnswer } from '../vfs/vfs.ts';
+import { alterColumn } from './alter-column.ts';
+import { columnChangeOf } from './alter-column-syntax.ts';
 import { type Doing, limitError, outOfMemory } from './connection-errors.ts';
 import { type PresentedAnswer, PresentedPragmas } from './connection-pragmas.ts';
 import type { Settings } from './connection-settings.ts';
@@ -16,15 +18,24 @@ import {
   readState,
   writeState,
 } from './connection-state.ts';
-import { ConstantStatement, SqliteStatement } from './connection-statement.ts';
+import { SqliteStatement } from './connection-statement.ts';
 import { ConnectionUses } from './connection-uses.ts';
 import type { Connection, Counts, Prepared } from './engine.ts';
 import type { SqliteCore } from './engines/core.ts';
 import type { Circumstances } from './engines/host.ts';
+import { createVectorIndex } from './functions/vector-index.ts';
+import { ServerStatement } from './server-statement.ts';
 import { excessIn } from './statement-text.ts';
 
 /** SQLite calls `shouldStop` after so many steps while each step may call a function that takes some microseconds. */
 const stepsWhileConfined = 32;
+
+interface CompiledText {
+  /** See `SqliteCore.prepare`. */
+  readonly pointer: number;
+  /** The place behind the statement. */
+  readonly tail: number;
+}
 
 /** An SQL connection: a `sqlite3 *` with its main file. */
 export class SqliteConnection implements Connection {
@@ -158,26 +169,48 @@ export class SqliteConnection implements Connection {
     if (compiled.pointer < 0 && this.#hasOldSchema()) compiled = this.#compile(sql, offset);
     if (compiled.pointer < 0 && this.#replacesModule(sql, offset))
       compiled = this.#compile(sql, offset);
-    const { pointer, tail } = compiled;
-    if (pointer < 0) throw this.failure('compile');
-    if (pointer === 0) return { statement: undefined, tail };
-    const isPragma = this.uses.pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
-    // The pragma of the client is the first one. Others, and those of other statements, come from virtual tables.
-    const answer = isPragma ? this.#firstAnswer : undefined;
-    if (answer !== undefined) this.core.finalize(pointer);
-    const statement =
-      answer === undefined
-        ? new SqliteStatement(this, pointer, isPragma)
-        : new ConstantStatement(answer, new Uint8Array(sql.subarray(offset, tail)));
-    if (!statement.readOnly && this.#readOnlyFor !== undefined) {
+    const prepared =
+      compiled.pointer < 0
+        ? this.#beyondSqlite(sql, offset)
+        : this.#prepared(compiled, sql, offset);
+    const { statement } = prepared;
+    if (statement?.readOnly === false && this.#readOnlyFor !== undefined) {
       statement.finalize();
       this.checkWrites();
     }
-    return { statement, tail };
+    return prepared;
   }
 
-  /** See `SqliteCore.prepare`. `tail` is the place behind the statement. */
-  #compile(sql: Uint8Array, offset: number): { readonly pointer: number; readonly tail: number } {
+  /** The statement for a text that SQLite has compiled. Some are answered or carried out by this server. */
+  #prepared({ pointer, tail }: CompiledText, sql: Uint8Array, offset: number): Prepared {
+    if (pointer === 0) return { statement: undefined, tail };
+    const { namesVectorIndex, pragmaCount } = this.uses;
+    const isPragma = pragmaCount > 0 && firstKeyword(sql, offset) === 'PRAGMA';
+    // The pragma of the client is the first one. Others, and those of other statements, come from virtual tables.
+    const answer = isPragma ? this.#firstAnswer : undefined;
+    const isVectorIndex =
+      namesVectorIndex && leadingTokens(sql, 2, offset).join() === 'CREATE,INDEX';
+    if (answer === undefined && !isVectorIndex)
+      return { statement: new SqliteStatement(this, pointer, isPragma), tail };
+    this.core.finalize(pointer);
+    const text = Buffer.from(sql.subarray(offset, tail));
+    const create = (): void => createVectorIndex(this, text.toString());
+    return { statement: new ServerStatement(text, answer ?? create), tail };
+  }
+
+  /** The statement for a text that SQLite has refused. @throws DqliteError SQLite's, unless the text is libSQL's ALTER COLUMN */
+  #beyondSqlite(sql: Uint8Array, offset: number): Prepared {
+    const failure = this.failure('compile');
+    const change = failure.code === 'sqlite' ? columnChangeOf(sql, offset) : undefined;
+    if (change === undefined) throw failure;
+    const text = Buffer.from(sql.subarray(offset, change.tail));
+    return {
+      statement: new ServerStatement(text, () => alterColumn(this, change)),
+      tail: change.tail,
+    };
+  }
+
+  #compile(sql: Uint8Array, offset: number): CompiledText {
     const { core } = this;
     const start = core.text.place(sql, offset);
     if (start === 0) throw outOfMemory(core);
@@ -201,15 +234,15 @@ export class SqliteConnection implements Connection {
   #replacesModule(sql: Uint8Array, offset: number): boolean {
     const name = /^no such module: (.+)$/s.exec(this.core.errorMessage(this.pointer))?.[1];
     if (name === undefined) return false;
-    const text = Buffer.from(sql.buffer, sql.byteOffset, sql.length).toString('latin1', offset);
-    return /\bdrop\s+table\b/i.test(text) && this.core.placeholder.register(this.pointer, name);
+    const isDrop = leadingTokens(sql, 2, offset).join() === 'DROP,TABLE';
+    return isDrop && this.core.placeholder.register(this.pointer, name);
   }
 
   catchUp(): void {
     const { schemaCookie } = this.database;
     if (schemaCookie === this.#schemaCookie || !this.file.idle) return;
     this.#schemaCookie = schemaCookie;
-    this.#forgetSchema();
+    this.forgetSchema();
   }
 
   lastInsertRowid(): bigint {
@@ -295,10 +328,11 @@ export class SqliteConnection implements Connection {
     const { schemaEpoch } = this.database;
     if (schemaEpoch === this.#schemaEpoch || !this.file.idle) return;
     this.#schemaEpoch = schemaEpoch;
-    this.#forgetSchema();
+    this.forgetSchema();
   }
 
-  #forgetSchema(): void {
+  /** Makes SQLite read the schema again. */
+  forgetSchema(): void {
     const writable = this.uses.settings.get('writable_schema');
     this.#forServer(() => {
       this.core.forgetSchema(this);
@@ -307,16 +341,25 @@ export class SqliteConnection implements Connection {
     });
   }
 
-  /** Runs SQL of this server itself. Nothing of it is noted, and the time limit of a client's statement does not stop it. */
-  #forServer<Result>(run: () => Result): Result {
-    const { shouldStop } = this;
+  /** Runs SQL of this server itself: `uses` notes nothing of it. */
+  unnoted<Result>(run: () => Result): Result {
+    const { paused } = this.uses;
     this.uses.paused = true;
-    this.shouldStop = undefined;
     try {
       return run();
     } finally {
+      this.uses.paused = paused;
+    }
+  }
+
+  /** The same, and the time limit of a client's statement does not stop the SQL. */
+  #forServer<Result>(run: () => Result): Result {
+    const { shouldStop } = this;
+    this.shouldStop = undefined;
+    try {
+      return this.unnoted(run);
+    } finally {
       this.shouldStop = shouldStop;
-      this.uses.paused = false;
     }
   }
 

@@ -5,7 +5,8 @@ const schema = `CREATE TABLE t (v); INSERT INTO t VALUES (1); CREATE TABLE copy 
   CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('hello world');
   CREATE VIRTUAL TABLE v USING fts5vocab(f, 'row');
   CREATE VIRTUAL TABLE r USING rtree(id, a, b); INSERT INTO r VALUES (7, 0, 1);
-  CREATE VIRTUAL TABLE r32 USING rtree_i32(id, a, b); INSERT INTO r32 VALUES (8, 0, 1)`;
+  CREATE VIRTUAL TABLE r32 USING rtree_i32(id, a, b); INSERT INTO r32 VALUES (8, 0, 1);
+  CREATE TABLE e (v); INSERT INTO e VALUES (vector('[2]')); CREATE INDEX near ON e (libsql_vector_idx(v))`;
 
 /** A query for each module, with one column, and its answer. */
 const queries = {
@@ -18,6 +19,8 @@ const queries = {
   sqlite_stmt: ['SELECT count(*) > 0 FROM sqlite_stmt', '1'],
   bytecode: ["SELECT opcode FROM bytecode('SELECT 1') LIMIT 1", 'Init'],
   tables_used: ["SELECT name FROM tables_used('SELECT * FROM t')", 't'],
+  generate_series: ['SELECT value FROM generate_series(4, 5)', '4 5'],
+  vector_top_k: ["SELECT id FROM vector_top_k('near', '[1]', 5)", '1'],
   json_each: ["SELECT value FROM json_each('[3]')", '3'],
   json_tree: ["SELECT count(*) FROM json_tree('[3]')", '2'],
   pragma_table_info: ["SELECT name FROM pragma_table_info('v')", 'term doc cnt'],

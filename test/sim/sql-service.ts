@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { Random } from '../../src/base/random.ts';
@@ -167,6 +168,7 @@ export class SqlService implements Service {
       randomBytes: (target: Uint8Array) => {
         for (let at = 0; at < target.length; at++) target[at] = this.#random.int(0, 255);
       },
+      sha256: (bytes: Uint8Array) => createHash('sha256').update(bytes).digest(),
     };
     const limits = this.#stepsHere > 0 ? { stepsPerCheck: 1 } : {};
     return new WasmEngine(instantiateSqliteWasm(sqlite(), host), { host, limits });

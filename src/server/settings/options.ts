@@ -50,6 +50,14 @@ export const settings = {
     doc: 'Whether this server speaks HTTP on the port for all clients',
     note: 'The address of --http speaks it in any case.',
   }),
+  doubleQuotedStrings: setting({
+    kind: flag,
+    fallback: true,
+    flag: '--no-double-quoted-strings',
+    group: 'server',
+    doc: 'Whether an unknown name in double quotes counts as a string',
+    note: 'Switch it off on all servers, so that a misspelt column is an error. Views and triggers that rely on it then fail.',
+  }),
   extendedErrorCodes: setting({
     kind: flag,
     fallback: false,

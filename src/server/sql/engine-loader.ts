@@ -1,4 +1,4 @@
-import { randomFillSync } from 'node:crypto';
+import { createHash, randomFillSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { UsageError } from '../../base/errors.ts';
@@ -20,6 +20,7 @@ const host: EngineHost = {
   randomBytes: (target) => {
     randomFillSync(target);
   },
+  sha256: (bytes) => createHash('sha256').update(bytes).digest(),
 };
 
 /** A compiled build of SQLite. Threads can pass it to each other, so that it is compiled once. */

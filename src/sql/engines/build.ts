@@ -60,18 +60,55 @@ export type SqliteApi = Readonly<
   Record<(typeof apiNames)[number], (...parameters: number[]) => number>
 >;
 
+/** The functions of SQLite's C interface with which this server adds SQL functions and table-valued functions. */
+export const extensionNames = [
+  'sqlite3_create_function',
+  'sqlite3_create_window_function',
+  'sqlite3__wasm_vtab_config',
+  'sqlite3_user_data',
+  'sqlite3_context_db_handle',
+  'sqlite3_aggregate_context',
+  'sqlite3_value_type',
+  'sqlite3_value_int64',
+  'sqlite3_value_double',
+  'sqlite3_value_text',
+  'sqlite3_value_blob',
+  'sqlite3_value_bytes',
+  'sqlite3_result_int64',
+  'sqlite3_result_double',
+  'sqlite3_result_text',
+  'sqlite3_result_blob',
+  'sqlite3_result_error_code',
+] as const;
+
+interface WideExtensionApi {
+  sqlite3_value_int64(value: number): bigint;
+  sqlite3_result_int64(context: number, value: bigint): void;
+}
+
+/** These functions of a build. */
+export type ExtensionApi = WideExtensionApi &
+  Readonly<
+    Record<
+      Exclude<(typeof extensionNames)[number], keyof WideExtensionApi>,
+      (...parameters: number[]) => number
+    >
+  >;
+
 /** A running instance of SQLite in WebAssembly. Hides the differences between the builds. */
 export interface SqliteBuild {
   /** Name and SQLite version: "sqlite-wasm 3.55.0". */
   readonly name: string;
   readonly api: SqliteApi;
+  /** Undefined: the table of functions cannot grow, so the build gets no SQL functions of this server. */
+  readonly extensions: ExtensionApi | undefined;
   readonly memory: WasmMemory;
   /** The table of functions that SQLite calls by pointer. */
   readonly table: WebAssembly.Table;
   readonly stackGuard: StackGuard;
   /** SQLite was compiled with `SQLITE_ENABLE_BATCH_ATOMIC_WRITE`: the VFS can write several pages atomically. */
   readonly batchAtomic: boolean;
-  /** Makes functions of a WebAssembly module callable from C, and returns their pointers. Call it only once. */
+  /** Makes functions of a WebAssembly module callable from C, and returns their pointers. Without `extensions`, call it only once. */
   install<Name extends string>(
     functions: Readonly<Record<Name, WebAssembly.ExportValue>>,
   ): Readonly<Record<Name, number>>;

@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { RowShape } from '../../protocol/row-writer.ts';
 import { cStringLength } from '../../vfs/linear-memory.ts';
@@ -100,9 +101,7 @@ export class SqliteCore {
       callbacksFor(this.vfs, memory, this.chance, ioMethods, stops, compiles, this.placeholder),
     );
     registerVfs(build, pointers, ioMethods);
-    beforeRandomFunctions(build, () => {
-      if (this.chance.draws()) this.#forgetSeed();
-    });
+    beforeRandomFunctions(build, () => this.#beforeDraw());
     this.placeholder.setMethods(pointers);
     this.#callbacks = pointers;
     this.text = new TextArea(memory);
@@ -169,6 +168,23 @@ export class SqliteCore {
   /** Statements see the time and the random numbers of `circumstances` from now on. Undefined: the present ones. */
   repeat(circumstances: Circumstances | undefined): void {
     if (this.chance.repeat(circumstances)) this.#forgetSeed();
+  }
+
+  /** Fills memory of the instance as `randomblob()` would: a statement that runs again gets the same bytes. */
+  drawRandom(pointer: number, length: number): void {
+    this.#beforeDraw();
+    this.build.api.sqlite3_randomness(length, pointer);
+  }
+
+  /** The connection with this `sqlite3 *`. */
+  connectionAt(pointer: number): SqliteConnection {
+    const connection = this.#connections.get(pointer);
+    assert(connection !== undefined, 'SQLite runs statements of open connections');
+    return connection;
+  }
+
+  #beforeDraw(): void {
+    if (this.chance.draws()) this.#forgetSeed();
   }
 
   /** SQLite asks the host for another seed when it needs the next random number. */

@@ -1,11 +1,12 @@
 import type { ScratchFile } from '../../vfs/scratch-file.ts';
 
-/** The time and the random numbers for SQL functions. */
+/** The time, the random numbers and the hashes for SQL functions. */
 export interface EngineHost {
   /** Milliseconds since 1970, for `datetime('now')`. */
   wallClockMs(): number;
   /** Fills `target` with random bytes, for `random()`. */
   randomBytes(target: Uint8Array): void;
+  sha256(bytes: Uint8Array): Uint8Array;
   /** Makes a file for temporary data for which there is no memory. Undefined: all of it stays in memory. */
   readonly openScratchFile?: (() => ScratchFile) | undefined;
 }
@@ -65,6 +66,10 @@ export class RepeatableHost implements EngineHost {
     if (this.#repeated === undefined) return false;
     this.#draws++;
     return true;
+  }
+
+  sha256(bytes: Uint8Array): Uint8Array {
+    return this.#host.sha256(bytes);
   }
 
   wallClockMs(): number {

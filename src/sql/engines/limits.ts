@@ -1,6 +1,6 @@
 import type { SharedUse } from '../../vfs/temporary-space.ts';
 
-/** Limits for the memory that SQL statements can use. */
+/** Limits for SQL statements, mostly for their memory. */
 export interface EngineLimits {
   /** The longest SQL statement (SQLITE_LIMIT_SQL_LENGTH). A longer one fails with SQLITE_TOOBIG (18). */
   readonly statementBytes: number;
@@ -23,6 +23,8 @@ export interface EngineLimits {
   readonly cachePages: number;
   /** The page cache of a read connection. All sessions of a database share it, so it can be larger. */
   readonly readerCachePages: number;
+  /** An unknown name in double quotes counts as a string, as in SQLite of Linux distributions. Otherwise it is an error. */
+  readonly doubleQuotedStrings: boolean;
 }
 
 export const defaultEngineLimits: EngineLimits = {
@@ -35,4 +37,5 @@ export const defaultEngineLimits: EngineLimits = {
   countsMemory: false,
   cachePages: 10,
   readerCachePages: 512,
+  doubleQuotedStrings: true,
 };

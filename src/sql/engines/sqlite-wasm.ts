@@ -1,6 +1,12 @@
 import { assert } from '../../base/assert.ts';
 import { latin1At } from '../../vfs/linear-memory.ts';
-import { apiNames, type SqliteApi, type SqliteBuild } from './build.ts';
+import {
+  apiNames,
+  type ExtensionApi,
+  extensionNames,
+  type SqliteApi,
+  type SqliteBuild,
+} from './build.ts';
 import type { EngineHost } from './host.ts';
 import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
@@ -47,6 +53,7 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
   return {
     name: `sqlite-wasm ${latin1At(memory.bytes, call.sqlite3_libversion())}`,
     api: call,
+    extensions: functionsOf(exports, extensionNames) as ExtensionApi,
     memory,
     table,
     stackGuard,

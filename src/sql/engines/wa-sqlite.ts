@@ -49,6 +49,7 @@ export function instantiateWaSqlite(
   return {
     name: `wa-sqlite ${latin1At(memory.bytes, api.sqlite3_libversion())}`,
     api,
+    extensions: undefined,
     memory,
     table,
     stackGuard,

@@ -1,6 +1,7 @@
 import type { PagedDatabase } from '../../vfs/paged-database.ts';
 import type { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, Engine } from '../engine.ts';
+import { AddedFunctions } from '../functions/added-functions.ts';
 import type { SqliteBuild } from './build.ts';
 import { SqliteCore } from './core.ts';
 import type { EngineHost } from './host.ts';
@@ -19,6 +20,7 @@ const option = { doubleQuotedStringsInDml: 1013, doubleQuotedStringsInDdl: 1014 
 export class WasmEngine implements Engine {
   readonly build: string;
   readonly #core: SqliteCore;
+  readonly #added: AddedFunctions | undefined;
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
 
@@ -26,6 +28,7 @@ export class WasmEngine implements Engine {
     this.build = build.name;
     this.#limits = { ...defaultEngineLimits, ...limits };
     this.#core = new SqliteCore(build, host, this.#limits);
+    this.#added = build.extensions && new AddedFunctions(this.#core, build.extensions);
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
     const session = settingsFor(build, cachePages, hasLongStatements);
@@ -76,9 +79,10 @@ export class WasmEngine implements Engine {
     build.api.sqlite3_extended_result_codes(pointer, 1);
     build.api.sqlite3_limit(pointer, limitId.length, this.#limits.valueBytes);
     build.api.sqlite3_limit(pointer, limitId.sqlLength, this.#limits.statementBytes);
-    // Allow texts in double quotes, as SQLite does in Linux distributions. Both builds would refuse them.
-    build.configure(pointer, option.doubleQuotedStringsInDml, 1);
-    build.configure(pointer, option.doubleQuotedStringsInDdl, 1);
+    const doubleQuotedStrings = this.#limits.doubleQuotedStrings ? 1 : 0;
+    build.configure(pointer, option.doubleQuotedStringsInDml, doubleQuotedStrings);
+    build.configure(pointer, option.doubleQuotedStringsInDdl, doubleQuotedStrings);
+    this.#added?.addTo(connection);
     this.#core.execute(pointer, this.#settings[use]);
     this.#core.probeValues(connection);
     this.#core.admitClients(connection);

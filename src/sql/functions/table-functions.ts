@@ -1,0 +1,232 @@
+import { assert } from '../../base/assert.ts';
+import { DqliteError } from '../../base/errors.ts';
+import { resultCode } from '../../vfs/sqlite-codes.ts';
+import type { SqliteConnection } from '../connection.ts';
+import type { SqlValue } from '../own-sql.ts';
+import { Arguments, type Calls } from './call.ts';
+
+/** A table-valued function with one column. */
+export interface TableFunction {
+  readonly name: string;
+  readonly column: string;
+  /** Each one is a hidden column, too. */
+  readonly parameters: readonly string[];
+  /** So many of the first parameters must be given. */
+  readonly required: number;
+  /** The values of the column. An argument that was not given is undefined. @throws DqliteError, before the first value */
+  rows(args: readonly (SqlValue | undefined)[], connection: SqliteConnection): Iterator<SqlValue>;
+}
+
+// The structures of https://www.sqlite.org/vtab.html, with pointers of four bytes.
+const moduleLayout = {
+  bytes: 100,
+  methodsAt: {
+    xConnect: 8,
+    xBestIndex: 12,
+    xDisconnect: 16,
+    xOpen: 24,
+    xClose: 28,
+    xFilter: 32,
+    xNext: 36,
+    xEof: 40,
+    xColumn: 44,
+    xRowid: 48,
+  },
+} as const;
+const tableLayout = { bytes: 12, errorAt: 8 } as const;
+const cursorBytes = 4;
+const planLayout = {
+  constraintCountAt: 0,
+  constraintsAt: 4,
+  usagesAt: 16,
+  numberAt: 20,
+  costAt: 40,
+} as const;
+const constraintLayout = { bytes: 12, columnAt: 0, operatorAt: 4, usableAt: 5 } as const;
+const usageLayout = { bytes: 8, argumentAt: 0, omitAt: 4 } as const;
+const equals = 2;
+/** SQLITE_VTAB_INNOCUOUS: views and triggers may use the function, also without `trusted_schema`. */
+const innocuous = 2;
+/** SQLITE_CONSTRAINT from xBestIndex: SQLite has to choose another order of the tables. */
+const unusablePlan = 19;
+
+/** The methods of `sqlite3_module` that these functions have. */
+export type ModuleMethod = keyof typeof moduleLayout.methodsAt;
+
+interface Table {
+  readonly pointer: number;
+  readonly source: TableFunction;
+  readonly connection: SqliteConnection;
+}
+
+interface Cursor {
+  readonly table: Table;
+  args: readonly (SqlValue | undefined)[];
+  rows: Iterator<SqlValue>;
+  row: IteratorResult<SqlValue>;
+  rowNumber: number;
+}
+
+/** Shows table-valued functions to SQLite as virtual tables that exist without a CREATE. */
+export class TableFunctions {
+  readonly #calls: Calls;
+  readonly #sources: readonly TableFunction[];
+  readonly #tables = new Map<number, Table>();
+  readonly #cursors = new Map<number, Cursor>();
+
+  /** @param sources SQLite names each by its index */
+  constructor(calls: Calls, sources: readonly TableFunction[]) {
+    this.#calls = calls;
+    this.#sources = sources;
+  }
+
+  /** What SQLite calls. */
+  get methods(): Record<ModuleMethod, (...parameters: number[]) => number> {
+    const { memory } = this.#calls.core.build;
+    const free = (known: Map<number, unknown>, pointer: number): number => {
+      known.delete(pointer);
+      memory.free(pointer);
+      return resultCode.ok;
+    };
+    return {
+      xConnect: (connection, source, _count, _words, target) =>
+        this.#connect(connection, source, target),
+      xBestIndex: (table, plan) => this.#plan(found(this.#tables, table), plan),
+      xDisconnect: (table) => free(this.#tables, table),
+      xOpen: (table, target) => this.#open(found(this.#tables, table), target),
+      xClose: (cursor) => free(this.#cursors, cursor),
+      xFilter: (cursor, given, _text, count, values) =>
+        this.#start(found(this.#cursors, cursor), given, new Arguments(this.#calls, count, values)),
+      xNext: (cursor) => advance(found(this.#cursors, cursor)),
+      xEof: (cursor) => (found(this.#cursors, cursor).row.done === true ? 1 : 0),
+      xColumn: (cursor, context, column) => {
+        const { args, row } = found(this.#cursors, cursor);
+        this.#calls.answer(context, column === 0 ? row.value : (args[column - 1] ?? null));
+        return resultCode.ok;
+      },
+      xRowid: (cursor, target) => {
+        memory.view.setBigInt64(target, BigInt(found(this.#cursors, cursor).rowNumber), true);
+        return resultCode.ok;
+      },
+    };
+  }
+
+  /** Makes the `sqlite3_module`, which is never freed. @param pointers of `methods` */
+  createModule(pointers: Readonly<Record<ModuleMethod, number>>): number {
+    const module = this.#allocate(moduleLayout.bytes);
+    assert(module !== 0, 'a new build has memory');
+    for (const [method, at] of Object.entries(moduleLayout.methodsAt)) {
+      this.#calls.core.build.memory.writeInt32(module + at, pointers[method as ModuleMethod]);
+    }
+    return module;
+  }
+
+  #connect(connection: number, index: number, target: number): number {
+    const { api, core } = this.#calls;
+    const { memory } = core.build;
+    const source = this.#sources[index];
+    assert(source !== undefined, 'SQLite connects to modules that it was given');
+    const hidden = source.parameters.map((name) => `${name} HIDDEN`);
+    const schema = memory.cString(`CREATE TABLE x(${source.column}, ${hidden.join()})`);
+    if (schema === undefined) return resultCode.noMemory;
+    const code = core.build.api.sqlite3_declare_vtab(connection, schema);
+    memory.free(schema);
+    if (code !== resultCode.ok) return code;
+    api.sqlite3__wasm_vtab_config(connection, innocuous, 0);
+    const pointer = this.#allocate(tableLayout.bytes);
+    if (pointer === 0) return resultCode.noMemory;
+    this.#tables.set(pointer, { pointer, source, connection: core.connectionAt(connection) });
+    memory.writeInt32(target, pointer);
+    return resultCode.ok;
+  }
+
+  /** Asks for the arguments, which SQLite offers as constraints on the hidden columns. The plan's number has a bit for each given one. */
+  #plan(table: Table, plan: number): number {
+    const { view } = this.#calls.core.build.memory;
+    const { name, parameters, required } = table.source;
+    const constraints = view.getUint32(plan + planLayout.constraintsAt, true);
+    const usages = view.getUint32(plan + planLayout.usagesAt, true);
+    const offers = Array.from(
+      { length: view.getInt32(plan + planLayout.constraintCountAt, true) },
+      (_, index) => {
+        const at = constraints + index * constraintLayout.bytes;
+        return {
+          usage: usages + index * usageLayout.bytes,
+          parameter: view.getInt32(at + constraintLayout.columnAt, true) - 1,
+          isEquality: view.getUint8(at + constraintLayout.operatorAt) === equals,
+          isUsable: view.getUint8(at + constraintLayout.usableAt) !== 0,
+        };
+      },
+    );
+    let given = 0;
+    let count = 0;
+    for (const [parameter, missing] of parameters.entries()) {
+      const own = offers.filter((offer) => offer.parameter === parameter && offer.isEquality);
+      const usable = own.find(({ isUsable }) => isUsable);
+      if (usable === undefined && own.length > 0) return unusablePlan;
+      if (usable === undefined && parameter < required) {
+        return this.#fail(table, resultCode.error, `${name}() needs its argument "${missing}"`);
+      }
+      if (usable === undefined) continue;
+      given |= 1 << parameter;
+      view.setInt32(usable.usage + usageLayout.argumentAt, ++count, true);
+      view.setUint8(usable.usage + usageLayout.omitAt, 1);
+    }
+    view.setInt32(plan + planLayout.numberAt, given, true);
+    // A low cost makes the function the outer loop of a join, where it runs once.
+    view.setFloat64(plan + planLayout.costAt, 1, true);
+    return resultCode.ok;
+  }
+
+  #open(table: Table, target: number): number {
+    const pointer = this.#allocate(cursorBytes);
+    if (pointer === 0) return resultCode.noMemory;
+    const rows = [].values();
+    this.#cursors.set(pointer, { table, args: [], rows, row: rows.next(), rowNumber: 0 });
+    this.#calls.core.build.memory.writeInt32(target, pointer);
+    return resultCode.ok;
+  }
+
+  #start(cursor: Cursor, given: number, args: Arguments): number {
+    const { connection, source } = cursor.table;
+    try {
+      let next = 0;
+      cursor.args = source.parameters.map((_, i) =>
+        (given & (1 << i)) === 0 ? undefined : args.value(next++),
+      );
+      cursor.rows = source.rows(cursor.args, connection);
+    } catch (error) {
+      if (!(error instanceof DqliteError)) throw error;
+      return this.#fail(cursor.table, error.wire, error.message);
+    }
+    cursor.rowNumber = 0;
+    return advance(cursor);
+  }
+
+  #fail({ pointer }: Table, code: number, message: string): number {
+    const { memory } = this.#calls.core.build;
+    memory.free(memory.readUint32(pointer + tableLayout.errorAt));
+    memory.writeInt32(pointer + tableLayout.errorAt, memory.cString(message) ?? 0);
+    return code;
+  }
+
+  /** Memory that is filled with zeros; 0 when there is none. */
+  #allocate(sizeBytes: number): number {
+    const { memory } = this.#calls.core.build;
+    const pointer = memory.allocate(sizeBytes);
+    if (pointer !== 0) memory.bytes.fill(0, pointer, pointer + sizeBytes);
+    return pointer;
+  }
+}
+
+function advance(cursor: Cursor): number {
+  cursor.row = cursor.rows.next();
+  cursor.rowNumber++;
+  return resultCode.ok;
+}
+
+function found<T>(known: ReadonlyMap<number, T>, pointer: number): T {
+  const one = known.get(pointer);
+  assert(one !== undefined, 'SQLite uses tables and cursors that it has opened');
+  return one;
+}

@@ -1,0 +1,84 @@
+import { SqlLexer } from '../../base/sql-lexer.ts';
+import type { SqliteConnection } from '../connection.ts';
+import { atomically, runOwn, sqlError } from '../own-sql.ts';
+
+/*
+ * CREATE INDEX name ON table (libsql_vector_idx(column, 'option=value', …)) makes a graph in libSQL. Here it is an ordinary index on
+ * an expression, which holds no vectors: it tells `vector_top_k` what to search.
+ */
+
+/** The options of a vector index that have a meaning here. The others tune libSQL's graph. */
+export interface IndexOptions {
+  readonly metric: 'cosine' | 'l2';
+  /** Undefined: the column's type names none. */
+  readonly dimensions: number | undefined;
+}
+
+/** What a CREATE INDEX with `libsql_vector_idx` says. */
+export interface VectorIndex extends IndexOptions {
+  readonly table: string;
+  readonly column: string;
+  /** The place in the text behind the last argument of the function. */
+  readonly argumentsEnd: number;
+  /** Of a partial index. */
+  readonly condition: string | undefined;
+}
+
+/** @throws DqliteError */
+export function indexOptionsOf(options: readonly string[]): IndexOptions {
+  const given = (name: string): string | undefined =>
+    options
+      .findLast((option) => option.toLowerCase().startsWith(`${name}=`))
+      ?.slice(name.length + 1)
+      .toLowerCase();
+  const metric = given('metric') ?? 'cosine';
+  if (metric !== 'cosine' && metric !== 'l2')
+    throw sqlError('vector index: the metric must be cosine or l2');
+  const dimensions = given('dimensions');
+  return { metric, dimensions: dimensions === undefined ? undefined : Number(dimensions) };
+}
+
+/** Reads a CREATE INDEX that SQLite has accepted. Undefined: it is no vector index on a column. @throws DqliteError */
+export function vectorIndexOf(sql: string): VectorIndex | undefined {
+  const lexer = new SqlLexer(sql);
+  while (lexer.next() && !lexer.is('ON'));
+  const next = (): string => (lexer.next() ? lexer.unquoted() : '');
+  const table = next();
+  if (next() !== '(' || next().toLowerCase() !== 'libsql_vector_idx' || next() !== '(')
+    return undefined;
+  const column = next();
+  const options: string[] = [];
+  while (next() === ',') options.push(next());
+  if (!lexer.is(')')) return undefined;
+  const argumentsEnd = lexer.start;
+  while (lexer.next() && !lexer.is('WHERE'));
+  const condition = lexer.is('WHERE') ? sql.slice(lexer.end) : undefined;
+  return { ...indexOptionsOf(options), table, column, argumentsEnd, condition };
+}
+
+/**
+ * Runs a CREATE INDEX that calls `libsql_vector_idx`. The function cannot see the type of its column, so the dimensions of
+ * F32_BLOB(n) become another option.
+ * @throws DqliteError
+ */
+export function createVectorIndex(connection: SqliteConnection, sql: string): void {
+  const index = vectorIndexOf(sql);
+  if (index === undefined)
+    throw sqlError('vector index: write ON table (libsql_vector_idx(column))');
+  const { argumentsEnd } = index;
+  atomically(connection, () => {
+    const dimensions =
+      index.dimensions === undefined ? declaredDimensions(connection, index) : undefined;
+    const option = dimensions === undefined ? '' : `, 'dimensions=${dimensions}'`;
+    runOwn(connection, `${sql.slice(0, argumentsEnd)}${option}${sql.slice(argumentsEnd)}`);
+  });
+}
+
+function declaredDimensions(
+  connection: SqliteConnection,
+  { column, table }: VectorIndex,
+): string | undefined {
+  const query = "SELECT type FROM pragma_table_info(?, 'main') WHERE name = ? COLLATE NOCASE";
+  const type = runOwn(connection, query, table, column)[0]?.[0];
+  return /^(?:F32_BLOB|FLOAT32)\s*\(\s*(\d+)\s*\)$/i.exec(String(type))?.[1];
+}

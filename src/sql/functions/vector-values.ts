@@ -1,0 +1,71 @@
+import { sqlError } from '../own-sql.ts';
+
+/*
+ * A vector is a blob of 32-bit floats, little-endian, as in libSQL. A blob of odd length ends with a byte for its type, which is 1
+ * for these floats. As a text a vector is written like an array of JSON: [1,2.5,-3].
+ */
+
+export const floatBytes = 4;
+const float32Type = 1;
+const maxDimensions = 65_536;
+/** No float needs more characters, also with blanks around it. */
+const maxTextLength = 64 * maxDimensions;
+
+const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+
+/** The floats of a blob, without a copy. @throws DqliteError */
+export function floatsOfBlob(blob: Uint8Array): Uint8Array {
+  const isTyped = blob.length % 2 === 1;
+  if (isTyped && blob.at(-1) !== float32Type) {
+    throw sqlError('vector: only vectors of 32-bit floats are supported, and this blob is none');
+  }
+  const floats = isTyped ? blob.subarray(0, -1) : blob;
+  if (floats.length % floatBytes !== 0) {
+    throw sqlError(`vector: the length of a blob must be divisible by 4, and is ${floats.length}`);
+  }
+  if (floats.length > floatBytes * maxDimensions) throw tooManyDimensions();
+  return floats;
+}
+
+/** @throws DqliteError */
+export function floatsOfText(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > maxTextLength) throw tooManyDimensions();
+  const text = Buffer.from(bytes).toString().trim();
+  if (!text.startsWith('[') || !text.endsWith(']'))
+    throw sqlError("vector: a text must start with '[' and end with ']'");
+  const inner = text.slice(1, -1).trim();
+  const numbers = inner === '' ? [] : inner.split(',', maxDimensions + 1);
+  if (numbers.length > maxDimensions) throw tooManyDimensions();
+  const floats = Buffer.alloc(floatBytes * numbers.length);
+  for (const [position, given] of numbers.entries()) {
+    const number = given.trim();
+    const value = Math.fround(Number(number));
+    if (!decimal.test(number) || !Number.isFinite(value)) {
+      throw sqlError(`vector: invalid float at position ${position}: '${number.slice(0, 40)}'`);
+    }
+    floats.writeFloatLE(value, floatBytes * position);
+  }
+  return floats;
+}
+
+/** The text from which `floatsOfText` makes the same floats again. */
+export function textOfFloats({ buffer, byteOffset, length }: Uint8Array): string {
+  const view = new DataView(buffer, byteOffset, length);
+  const numbers = Array.from({ length: length / floatBytes }, (_, i) =>
+    shortest(view.getFloat32(floatBytes * i, true)),
+  );
+  return `[${numbers.join()}]`;
+}
+
+/** The number with the fewest digits that stands for this 32-bit float. Nine are always enough. */
+function shortest(value: number): number {
+  for (let digits = 6; digits < 9; digits++) {
+    const rounded = Number(value.toPrecision(digits));
+    if (Math.fround(rounded) === value) return rounded;
+  }
+  return Number(value.toPrecision(9));
+}
+
+function tooManyDimensions() {
+  return sqlError(`vector: more than ${maxDimensions} dimensions`);
+}

@@ -1,0 +1,111 @@
+import { outOfMemory } from '../connection-errors.ts';
+import { storageClass } from '../engine.ts';
+import type { SqliteCore } from '../engines/core.ts';
+import { instantiate } from '../engines/small-modules.ts';
+import { sqlError } from '../own-sql.ts';
+import type { Arguments, ScalarFunction } from './call.ts';
+import { indexOptionsOf } from './vector-index.ts';
+import { floatBytes, floatsOfBlob, floatsOfText, textOfFloats } from './vector-values.ts';
+
+/** Takes the addresses of two vectors, and the size of each. */
+type Distance = (one: number, other: number, sizeBytes: number) => number;
+
+/** libSQL's functions for vectors of 32-bit floats. */
+export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
+  const distances = instantiate('vectorDistance', { memory: core.build.memory.shared }) as Record<
+    'cosine' | 'l2',
+    Distance
+  >;
+  const [first, second] = [new VectorArgument(core, 0), new VectorArgument(core, 1)];
+  const unary = (
+    name: string,
+    run: (floats: Uint8Array) => string | Uint8Array,
+  ): ScalarFunction => ({
+    name,
+    argumentCount: 1,
+    deterministic: true,
+    run: (args) => (args.isNull(0) ? null : run(first.read(args))),
+  });
+  const binary = (name: string, distance: Distance): ScalarFunction => ({
+    name,
+    argumentCount: 2,
+    deterministic: true,
+    run(args) {
+      // The second argument may make the memory grow, which empties every view of it.
+      const { byteOffset, length } = first.read(args);
+      const other = second.read(args);
+      if (other.length !== length) {
+        throw sqlError(
+          `vector_distance: vectors must have the same length: ${length / floatBytes} != ${other.length / floatBytes}`,
+        );
+      }
+      return Math.fround(distance(byteOffset, other.byteOffset, length));
+    },
+  });
+  return [
+    unary('vector', (floats) => floats.slice()),
+    unary('vector32', (floats) => floats.slice()),
+    unary('vector_extract', textOfFloats),
+    binary('vector_distance_cos', distances.cosine),
+    binary('vector_distance_l2', distances.l2),
+    {
+      name: 'libsql_vector_idx',
+      argumentCount: -1,
+      deterministic: true,
+      run: (args) => checkIndexed(args, first),
+    },
+  ];
+}
+
+/** The key of a vector index is always NULL. The index only keeps out what would make every search fail. */
+function checkIndexed(args: Arguments, vector: VectorArgument): null {
+  if (args.count === 0 || args.isNull(0)) return null;
+  const options = Array.from({ length: args.count - 1 }, (_, i) => args.text(i + 1));
+  const { dimensions } = indexOptionsOf(options);
+  const given = vector.read(args).length / floatBytes;
+  if (dimensions === undefined || given === dimensions) return null;
+  throw sqlError(`vector index(insert): dimensions are different: ${given} != ${dimensions}`);
+}
+
+/** Reads one argument of calls as a vector. A search passes the same text for each row, so the last one stays converted. */
+class VectorArgument {
+  readonly #core: SqliteCore;
+  readonly #index: number;
+  #text: Uint8Array | undefined;
+  /** The floats of that text, in the engine's memory. */
+  #pointer = 0;
+  #sizeBytes = 0;
+
+  constructor(core: SqliteCore, index: number) {
+    this.#core = core;
+    this.#index = index;
+  }
+
+  /** The floats, as a view of the engine's memory. @throws DqliteError */
+  read(args: Arguments): Uint8Array {
+    const type = args.type(this.#index);
+    if (type === storageClass.blob) return floatsOfBlob(args.bytes(this.#index));
+    if (type !== storageClass.text) {
+      throw sqlError(
+        `vector: expected a text or a blob, and got ${type === storageClass.null ? 'NULL' : 'a number'}`,
+      );
+    }
+    const text = args.bytes(this.#index);
+    if (this.#text === undefined || Buffer.compare(text, this.#text) !== 0) this.#convert(text);
+    return this.#core.build.memory.bytes.subarray(this.#pointer, this.#pointer + this.#sizeBytes);
+  }
+
+  #convert(text: Uint8Array): void {
+    const { memory } = this.#core.build;
+    const floats = floatsOfText(text);
+    const copy = text.slice();
+    this.#text = undefined;
+    memory.free(this.#pointer);
+    // SQLite gives no memory of the size 0.
+    this.#pointer = memory.allocate(floats.length + 1);
+    if (this.#pointer === 0) throw outOfMemory(this.#core);
+    memory.bytes.set(floats, this.#pointer);
+    this.#sizeBytes = floats.length;
+    this.#text = copy;
+  }
+}

@@ -1,0 +1,117 @@
+import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
+import { outOfRange } from './connection-errors.ts';
+import type { PresentedAnswer } from './connection-pragmas.ts';
+import { valueByValue } from './connection-statement.ts';
+import { type Statement, type StorageClass, storageClass } from './engine.ts';
+
+/** A statement that this server runs in the place of SQLite: a pragma with at most one row, or a write without rows. */
+export class ServerStatement implements Statement {
+  #shape: RowShape | undefined;
+  readonly memoryBytes = 0;
+  readonly sql: Uint8Array;
+  readonly parameterCount = 0;
+  readonly readOnly: boolean;
+  readonly connectionBound = true;
+  readonly controls = false;
+  readonly hasLongSteps = false;
+  readonly volatile = false;
+  readonly analyzes = false;
+  readonly explains = false;
+  readonly confirms: boolean;
+  readonly #names: readonly string[];
+  readonly #values: readonly (number | string)[];
+  readonly #write: (() => void) | undefined;
+  #stepped = false;
+
+  /** @param action the answer to a pragma, or what the step of a write does */
+  constructor(sql: Uint8Array, action: PresentedAnswer | (() => void)) {
+    const isWrite = typeof action === 'function';
+    const { row = {}, confirms } = isWrite ? { confirms: false } : action;
+    this.sql = sql;
+    this.readOnly = !isWrite;
+    this.#write = isWrite ? action : undefined;
+    this.confirms = confirms;
+    this.#names = Object.keys(row);
+    this.#values = Object.values(row);
+  }
+
+  get columnCount(): number {
+    return this.#names.length;
+  }
+
+  get repeats(): boolean {
+    return this.columnCount === 0;
+  }
+
+  parameterName(): undefined {
+    return undefined;
+  }
+
+  bindInteger(): void {
+    throw outOfRange();
+  }
+
+  bindFloat(): void {
+    throw outOfRange();
+  }
+
+  bindText(): void {
+    throw outOfRange();
+  }
+
+  bindBlob(): void {
+    throw outOfRange();
+  }
+
+  bindNull(): void {
+    throw outOfRange();
+  }
+
+  clearBindings(): void {}
+
+  step(): boolean {
+    this.#write?.();
+    const hasRow = this.columnCount > 0 && !this.#stepped;
+    this.#stepped = hasRow;
+    return hasRow;
+  }
+
+  reset(): void {
+    this.#stepped = false;
+  }
+
+  finalize(): void {}
+
+  columnName(column: number): Uint8Array {
+    return Buffer.from(this.#names[column] ?? '');
+  }
+
+  columnDeclaredType(): undefined {
+    return undefined;
+  }
+
+  get shape(): RowShape {
+    this.#shape ??= RowShape.of(this);
+    return this.#shape;
+  }
+
+  packRows(_shape: RowShape, onRow: boolean): PackedRows {
+    return valueByValue(this, onRow);
+  }
+
+  columnType(column: number): StorageClass {
+    return typeof this.#values[column] === 'number' ? storageClass.integer : storageClass.text;
+  }
+
+  columnInteger(column: number): bigint {
+    return BigInt(this.#values[column] ?? 0);
+  }
+
+  columnFloat(column: number): number {
+    return Number(this.#values[column] ?? 0);
+  }
+
+  columnBytes(column: number): Uint8Array {
+    return Buffer.from(String(this.#values[column] ?? ''));
+  }
+}
