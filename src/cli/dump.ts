@@ -14,6 +14,7 @@ import { nameOfText, textOfName } from '../protocol/kinds.ts';
 import { placeSqliteFile, targetOf } from '../server/offline/whole-file.ts';
 import { exitCode } from './failure.ts';
 import { type ServersOptions, withServers } from './shared-options.ts';
+import { describeMissing } from './sqlite-file/missing-features.ts';
 import { print, say, type Terminal } from './terminal.ts';
 
 interface DumpOptions extends ServersOptions {
@@ -203,6 +204,22 @@ async function writeFile(
 ): Promise<void> {
   const sizeBytes = await source.read(name, (image) => writeWhole(target, image));
   say(terminal, `wrote ${sizeBytes} bytes to ${target}`);
+  await warnOfAddedSql(terminal, target);
+}
+
+/** Says when the schema in a file needs functions that only the servers have. */
+async function warnOfAddedSql(terminal: Terminal, path: string): Promise<void> {
+  const { examine } = await import('./sqlite-file/examine.ts');
+  const added = await examine(path, (file) => file.added).catch((error: unknown) => {
+    // The file is what the server has, whatever SQLite thinks of it.
+    if (!isExpected(error)) throw error;
+    return [];
+  });
+  if (added.length === 0) return;
+  say(
+    terminal,
+    `${path} needs ${describeMissing(added)}, which plain SQLite lacks: statements that use this will fail there`,
+  );
 }
 
 /** Writes to a temporary file, which gets its name at the end. Removes it after a failure or a signal. Returns the file's size. */

@@ -3,7 +3,7 @@ import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { quotedName } from '../sql/sql-names.ts';
-import { type MissingFeature, MissingFeatures } from './missing-features.ts';
+import { isAddedByServers, type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';
 
@@ -56,8 +56,14 @@ export class ExaminedFile {
     this.#features = this.#explained(() => new MissingFeatures(sqlite.api, this.#database));
   }
 
+  /** What the schema needs, and the servers lack. */
   get missing(): MissingFeature[] {
-    return this.#features.all;
+    return this.#features.all.filter((feature) => !isAddedByServers(feature));
+  }
+
+  /** What the schema needs, and only the servers have. */
+  get added(): MissingFeature[] {
+    return this.#features.all.filter(isAddedByServers);
   }
 
   /** The file and its number of pages, if these have the size that servers need. */
@@ -72,7 +78,7 @@ export class ExaminedFile {
    * @throws Failure
    */
   check(isQuick: boolean): void {
-    const kinds = new Set(this.missing.map(({ kind }) => kind));
+    const kinds = new Set(this.#features.all.map(({ kind }) => kind));
     // Stand-ins give wrong values for indexes and generated columns.
     const hasStandIns = kinds.has('function') || kinds.has('collation');
     const findings = this.#explained(() => {

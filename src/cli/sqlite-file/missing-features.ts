@@ -1,7 +1,8 @@
 import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
+import { addedFunctionNames, addedTableFunctionNames } from '../../base/added-sql.ts';
 import { quotedName } from '../sql/sql-names.ts';
 
-/** Something that a schema needs, and that the SQLite of the servers lacks. */
+/** Something that a schema needs, and that plain SQLite lacks. */
 export interface MissingFeature {
   readonly kind: 'module' | 'function' | 'collation' | 'tokenizer';
   readonly name: string;
@@ -115,6 +116,12 @@ export class MissingFeatures {
       capi.sqlite3_create_collation_v2(this.#database, name, capi.SQLITE_UTF8, 0, compare, 0);
     }
   }
+}
+
+/** Whether the servers have the feature, unlike plain SQLite. */
+export function isAddedByServers({ kind, name }: MissingFeature): boolean {
+  if (kind === 'function') return addedFunctionNames.includes(name.toLowerCase());
+  return kind === 'module' && addedTableFunctionNames.includes(name.toLowerCase());
 }
 
 /** For a message: "the module fts4 (for notes) and …". */
