@@ -265,7 +265,11 @@ export function structOf<T extends object>(
   };
 }
 
+/** Up to this length a loop is faster than the calls that leave JavaScript. */
+const shortTextLength = 32;
+
 function writeText(to: Writer, value: string, encoding: 'utf8' | 'latin1'): void {
+  if (value.length <= shortTextLength && writeAscii(to, value)) return;
   const zero = value.indexOf('\0');
   const written = zero < 0 ? value : value.slice(0, zero);
   const size = encoding === 'latin1' ? written.length : Buffer.byteLength(written);
@@ -275,6 +279,23 @@ function writeText(to: Writer, value: string, encoding: 'utf8' | 'latin1'): void
     for (let i = 0; i < size; i++) to.bytes[at + i] = written.charCodeAt(i);
   else to.bytes.write(written, at);
   to.bytes[at + size] = 0;
+}
+
+/** Returns false, and writes nothing, when the text has a NUL or a character that is no ASCII. */
+function writeAscii(to: Writer, value: string): boolean {
+  const before = to.length;
+  const at = to.takePadded(value.length + 1);
+  const { bytes } = to;
+  for (let i = 0; i < value.length; i++) {
+    const code = value.charCodeAt(i);
+    if (code === 0 || code > 0x7f) {
+      to.truncate(before);
+      return false;
+    }
+    bytes[at + i] = code;
+  }
+  bytes[at + value.length] = 0;
+  return true;
 }
 
 function sampleBytes(random: Random, min: number, max: number): Uint8Array {

@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
 import { DqliteError, WireError } from '../base/errors.ts';
-import { blob, float64, int64, type Kind, takeWholeText, uint64 } from './kinds.ts';
+import { blob, float64, int64, type Kind, takeWholeText, text, uint64 } from './kinds.ts';
 import {
   readValue,
   sampleValue,
@@ -156,11 +156,29 @@ export function encodeParameters(
 ): Parameters {
   if (values.length === 0) return noParameters;
   const types = new Uint8Array(values.length);
-  for (const [i, value] of values.entries()) {
-    types[i] = valueTable[value.type].code;
-    writeValue(to, value);
+  let i = 0;
+  for (const value of values) {
+    types[i++] = writeParameter(to, value);
   }
   return { types, values: to.takeBytes() };
+}
+
+/** Returns the code of the value's type. The usual types come without a search in the table, which is slow in a statement with many values. */
+function writeParameter(to: Writer, value: Value): number {
+  switch (value.type) {
+    case 'text':
+      text.write(to, value.value, 0);
+      return valueCode.text;
+    case 'integer':
+      int64.write(to, value.value, 0);
+      return valueCode.integer;
+    case 'float':
+      float64.write(to, value.value, 0);
+      return valueCode.float;
+    default:
+      writeValue(to, value);
+      return valueTable[value.type].code;
+  }
 }
 
 /**
@@ -193,7 +211,7 @@ function bindValue(sink: ParameterSink, index: number, code: number, from: Reade
       return true;
     case valueCode.text:
     case valueCode.iso8601:
-      sink.bindText(index, takeWholeText(from));
+      sink.bindText(index, takeShortText(from) ?? takeWholeText(from));
       return true;
     case valueCode.textWithNul:
       sink.bindText(index, blob.read(from, 0));
@@ -211,6 +229,27 @@ function bindValue(sink: ParameterSink, index: number, code: number, from: Reade
     default:
       return false;
   }
+}
+
+/** Memory for a short text, with a view for each length. A new view for each text would take longer than the copy. */
+const shortText = new Uint8Array(32);
+const shortViews = Array.from(shortText, (_, length) => shortText.subarray(0, length));
+
+/** Like `takeWholeText`, into memory that the next call overwrites. Undefined: the text is long or malformed, and nothing was taken. */
+function takeShortText(from: Reader): Uint8Array | undefined {
+  const { bytes, remaining } = from;
+  const start = bytes.length - remaining;
+  let length = 0;
+  for (; length < shortText.length; length++) {
+    const byte = bytes[start + length];
+    if (!byte) break;
+    shortText[length] = byte;
+  }
+  const size = padded(length + 1);
+  if (length === shortText.length || size > remaining) return undefined;
+  for (let at = length; at < size; at++) if (bytes[start + at] !== 0) return undefined;
+  from.take(size);
+  return shortViews[length];
 }
 
 function asBuffer(bytes: Uint8Array): Buffer {

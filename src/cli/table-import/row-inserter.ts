@@ -5,7 +5,7 @@ import { quotedName } from '../sql/sql-names.ts';
 import type { Chunk, Row } from './table.ts';
 
 /** One statement inserts many rows: up to so many values, and about so many characters. */
-const batchValues = 4000;
+const batchValues = 12_000;
 const batchLength = 1024 ** 2;
 
 const nullValue: Value = { type: 'null' };

@@ -14,13 +14,17 @@ export interface Compiled {
   readonly taken: Taken;
 }
 
-/** Compiles the next statement of a text, and binds as many parameters as it wants. */
+/** Compiles the next statement of a text, and binds as many parameters as it wants. @param kept the whole text, compiled */
 export function compileBound(
   connection: Connection,
   text: BoundText,
   before = nothingTaken,
+  kept?: Statement,
 ): Compiled {
-  const { statement, tail } = connection.prepare(text.sql, before.sql);
+  const { statement, tail } =
+    kept === undefined
+      ? connection.prepare(text.sql, before.sql)
+      : { statement: kept, tail: text.sql.length };
   if (statement === undefined) throw DqliteError.of('emptyStatement');
   const cursor = new ParameterCursor({
     types: text.types.subarray(before.types),

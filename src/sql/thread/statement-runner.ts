@@ -5,12 +5,13 @@ import { DatabaseView } from '../../vfs/database-view.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { ScratchFile } from '../../vfs/scratch-file.ts';
 import type { SharedPages } from '../../vfs/shared-pages.ts';
-import type { Connection, Counts, Engine, InParts } from '../engine.ts';
+import type { Connection, Counts, Engine, InParts, Statement } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
 import { isFailedConstraint } from '../sqlite-failures.ts';
 import { isBlankFrom } from '../statement-text.ts';
 import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
+import { KeptInsert } from './kept-insert.ts';
 import type { FromSqlThread, Job, Reason } from './messages.ts';
 import { repeatRows, repeatStatement } from './repetition.ts';
 import {
@@ -51,6 +52,7 @@ export class StatementRunner {
   readonly #databases = new Map<number, OpenView>();
   /** The connection of the session whose explicit transaction is on this thread. */
   #transaction: Used | undefined;
+  readonly #keptInsert = new KeptInsert();
   /** A read that waits until its client has read some rows. */
   #paused: RunningStatement | undefined;
   /** Of the connection whose statement has failed. */
@@ -92,7 +94,7 @@ export class StatementRunner {
     this.#takenBefore = before.sql;
     try {
       used.connection.setCounts(job.counts);
-      return startStatement(job, used, this.#parts.post, before);
+      return startStatement(job, used, this.#parts.post, before, this.#keptInsert.take(job.sql));
     } catch (error) {
       if (!this.#parts.engine.broken) this.#failedCounts = used.connection.counts();
       this.#end(used, undefined);
@@ -127,6 +129,7 @@ export class StatementRunner {
   rollBack(): void {
     const transaction = this.#transaction;
     this.#transaction = undefined;
+    this.#keptInsert.forget();
     if (transaction !== undefined) discard(transaction);
   }
 
@@ -251,9 +254,11 @@ export class StatementRunner {
   /** After a statement: frees it, and the connection unless it is needed again. */
   #end(used: Used, running: RunningStatement | undefined): void {
     if (this.#parts.engine.broken) return;
-    running?.statement.finalize();
-    if (used.isReader) return;
-    if (used === this.#transaction && !used.connection.autocommit) return;
+    const goesOn = used === this.#transaction && !used.connection.autocommit;
+    if (goesOn && running?.job.kind === 'write')
+      this.#keptInsert.offer(running.statement, running.job.sql);
+    else running?.statement.finalize();
+    if (used.isReader || goesOn) return;
     this.#transaction = undefined;
     discard(used);
   }
@@ -298,10 +303,14 @@ function startStatement(
   used: Used,
   post: (message: FromSqlThread) => void,
   before: Taken,
+  kept: Statement | undefined,
 ): RunningStatement {
   const { connection } = used;
-  if (job.kind === 'inspect') return inspect(job, used);
-  const compiled = compileBound(connection, job, before);
+  if (job.kind === 'inspect') {
+    kept?.finalize();
+    return inspect(job, used);
+  }
+  const compiled = compileBound(connection, job, before, kept);
   const { statement, taken } = compiled;
   const run = () => firstStep(job, used, compiled, post);
   try {
