@@ -95,10 +95,7 @@ export const count64: Kind<number> = {
 export const text: Kind<string> = {
   name: 'text',
   write: (to, value) => writeText(to, value, 'utf8'),
-  read(from) {
-    const bytes = from.takeText();
-    return bytes.toString('utf8');
-  },
+  read: (from) => from.decodeText(from.takeText()),
   sample: (random) => 'λ'.repeat(random.int(0, 3)) + 'x'.repeat(random.int(0, 20)),
 };
 
@@ -196,7 +193,7 @@ export const blob: Kind<Uint8Array> = {
 export const countedText: Kind<string> = {
   name: 'blob',
   write: (to, value) => blob.write(to, Buffer.from(value), 0),
-  read: (from) => Buffer.from(blob.read(from, 0)).toString(),
+  read: (from) => from.decodeText(Buffer.from(blob.read(from, 0))),
   sample: (random) => `${text.sample(random, 0)}\0${text.sample(random, 0)}`,
 };
 

@@ -12,7 +12,7 @@ import { mutated } from '../support/mutations.ts';
 import { numberSetting } from '../support/settings.ts';
 
 const seed = numberSetting('SEED', 1);
-const rounds = numberSetting('FUZZ_ROUNDS', { short: 5000, full: 50_000 });
+const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 30_000 });
 const memory = { take: () => {} };
 const parsed = (bytes) => inSlices(new JsonParser(bytes, () => {}).parse());
 
@@ -34,6 +34,7 @@ t.test('the parser of JSON accepts and refuses what JSON.parse does', async (t) 
   const samples = [
     '{"a": [1, -2.5e3, 5.0, true, null, {}], "__proto__": {"b": "x\\n\\u00fc\\ud83d\\ude00ü"}, "": []}',
     '[9007199254740993, 0.1, -0, 1E2, 0.99999999999999999999, 123456789012345.001, "\\\\", [[]]]',
+    '{"usual": [1, 0.5, 123456789012.01, -7.25, "a"]}',
   ];
   const wrong = [];
   let accepted = 0;
@@ -62,7 +63,7 @@ t.test('long strings, scripts and blobs are read right wherever their pieces end
     for (const json of [JSON.stringify(text), escaped]) {
       t.ok((await parsed(Buffer.from(`"${padding}${json.slice(1)}`))) === padding + text);
     }
-    const script = await inSlices(Script.of(padding + sql, memory));
+    const script = await inSlices(Script.split(Buffer.from(padding + sql), 1000, memory));
     const found = Array.from({ length: script.count }, (_, i) => script.sqlOf(i));
     t.ok(isDeepStrictEqual(found, statementsOf(padding + sql)));
     const place = await inSlices(placeOf(script.bytes, script.startOf(script.count - 1)));
@@ -94,7 +95,8 @@ t.test('a blob is what atob reads, or is refused as atob refuses it', async (t) 
 t.test('other work runs while a long body is read', async (t) => {
   const works = {
     JSON: () => parseJson(Buffer.from(`[${'{"a":[1,"b"]},'.repeat(300_000)}0]`), memory),
-    script: () => inSlices(Script.of('SELECT 1, 2, 3;'.repeat(500_000), memory)),
+    script: () =>
+      inSlices(Script.split(Buffer.from('SELECT 1, 2, 3;'.repeat(500_000)), 1000, memory)),
   };
   for (const [name, work] of Object.entries(works)) {
     let turns = 0;

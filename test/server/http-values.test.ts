@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { isDeepStrictEqual, promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
@@ -190,9 +190,15 @@ t.test('a long cell leaves whole through every route', async (t) => {
   const [[one], [other]] = JSON.parse((await ask(url, `${sql}; ${sql}`)).body);
   t.ok(one.a === prose && other.a === prose, 'script');
   const [{ result }] = await new LibsqlStream(url).send(
-    execute('SELECT ?1, CAST(?1 AS BLOB)', prose),
+    execute('SELECT ?1, CAST(?1 AS BLOB), ?2, ?3, ?4, ?1 || ?1', prose, '', `\0${prose}`, 7),
   );
-  const [[{ value }, { base64 }]] = result.rows;
+  const [[{ value }, { base64 }, ...others]] = result.rows;
+  t.ok(
+    isDeepStrictEqual(
+      others.map((one) => one.value),
+      ['', `\0${prose}`, '7', prose + prose],
+    ),
+  );
   t.ok(value === prose && String(Buffer.from(base64, 'base64')) === prose, 'pipeline');
   const cursor = await ask(
     `${url}/v3/cursor`,

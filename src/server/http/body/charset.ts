@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
 import { TextDecoder } from 'node:util';
 import { markedEncoding } from '../../../base/text-file.ts';
+import { piecesOf } from '../../../formats/long-text.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError, malformed } from '../http-error.ts';
 import { inSlices, type Work } from '../time-slice.ts';
@@ -59,6 +60,28 @@ export function characterStart(bytes: Buffer, offset: number): number {
   let at = offset;
   while (at > offset - 3 && ((bytes[at] as number) & 0xc0) === 0x80) at--;
   return at;
+}
+
+/** `bytes.toString()`, which can be interrupted. */
+export function* stringOf(bytes: Buffer): Work<string> {
+  let text = '';
+  for (let start = 0; start < bytes.length; ) {
+    const end = characterStart(bytes, start + PIECE_BYTES);
+    text += bytes.toString('utf8', start, end);
+    yield end - start;
+    start = end;
+  }
+  return text;
+}
+
+/** `Buffer.from(text)`, which can be interrupted. */
+export function* utf8Of(text: string): Work<Buffer> {
+  const pieces: Buffer[] = [];
+  for (const piece of piecesOf(text)) {
+    pieces.push(Buffer.from(piece));
+    yield piece.length;
+  }
+  return yield* joined(pieces);
 }
 
 /** The answer to bytes that are no UTF-8. */

@@ -13,7 +13,7 @@ const SHORT_BYTES = 64 * 1024;
 const MEMORY_PER_BYTE = 4;
 
 /** Finds every number that may become a `NumberLiteral`, and some texts that look like one. */
-const unusualNumber = /[:,[]\s*-?(?:\d{16}|\d+\.\d*0(?!\d)|[\d.]+[eE]|\d+\.[09]{6})/;
+const unusualNumber = /[:,[]\s*-?(?:[\d.]{16}|\d+\.0+(?!\d)|[\d.]+[eE])/;
 
 /**
  * The value in a body of JSON, as `JsonParser` reads it.

@@ -1,8 +1,9 @@
+import { errorTable } from '../../../base/errors.ts';
 import { type StatementSpan, StatementSplitter } from '../../../base/sql-statements.ts';
-import { piecesOf } from '../../../formats/long-text.ts';
 import type { HeldMemory } from '../held-memory.ts';
+import { HttpError } from '../http-error.ts';
 import { STEP_WORK, type Work } from '../time-slice.ts';
-import { joined } from './read-body.ts';
+import { placeOf } from './place.ts';
 
 const PIECE_BYTES = 16 * 1024;
 /** The memory for the place of a statement. */
@@ -13,13 +14,14 @@ export class Script {
   readonly bytes: Buffer;
   readonly #starts: number[] = [];
   readonly #ends: number[] = [];
+  #longest = { start: 0, end: 0 };
 
   private constructor(bytes: Buffer) {
     this.bytes = bytes;
   }
 
-  /** @throws HttpError when the memory is used up */
-  static *split(bytes: Buffer, memory: HeldMemory): Work<Script> {
+  /** @throws HttpError when the memory is used up, or a statement is too long */
+  static *split(bytes: Buffer, maxStatementBytes: number, memory: HeldMemory): Work<Script> {
     const script = new Script(bytes);
     const splitter = new StatementSplitter();
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
@@ -29,19 +31,12 @@ export class Script {
       yield piece.length + count * STEP_WORK;
     }
     script.#add(splitter.end());
-    return script;
-  }
-
-  /** The same for a string. The caller frees the memory of `bytes`. */
-  static *of(sql: string, memory: HeldMemory): Work<Script> {
-    const pieces: Buffer[] = [];
-    for (const text of piecesOf(sql)) {
-      const piece = Buffer.from(text);
-      memory.take(piece.length);
-      pieces.push(piece);
-      yield piece.length;
+    const { start, end } = script.#longest;
+    if (end - start > maxStatementBytes) {
+      const { line } = yield* placeOf(bytes, start);
+      throw new HttpError(400, 'SQLITE_TOOBIG', errorTable.statementTooLong.message, { line });
     }
-    return yield* Script.split(yield* joined(pieces), memory);
+    return script;
   }
 
   get count(): number {
@@ -67,6 +62,7 @@ export class Script {
     for (const { start, end } of spans) {
       this.#starts.push(start);
       this.#ends.push(end);
+      if (end - start > this.#longest.end - this.#longest.start) this.#longest = { start, end };
     }
     return this.count - before;
   }

@@ -28,7 +28,7 @@ export function plainRoutes(parts: PlainParts): readonly Route[] {
 async function answerSql(exchange: Exchange, parts: PlainParts): Promise<void> {
   const { identity, names, response } = exchange;
   const format = formatOf(exchange);
-  const statements = await statementsFrom(exchange);
+  const statements = await statementsFrom(exchange, parts.sessions.maxStatementBytes);
   const opening = { database: names.database ?? '', identity };
   const accepted = acceptedBy(exchange);
   const session = new ClientSession(parts.sessions, opening);

@@ -26,12 +26,15 @@ export interface Statements {
 }
 
 /** @throws HttpError */
-export async function statementsFrom(exchange: Exchange): Promise<Statements> {
+export async function statementsFrom(
+  exchange: Exchange,
+  maxStatementBytes: number,
+): Promise<Statements> {
   const body = await exchange.body();
   const statements = await inSlices(
     isJson(body, exchange)
       ? fromJson(await parseJson(body, exchange.memory), exchange)
-      : fromText(body, exchange),
+      : fromText(body, maxStatementBytes, exchange),
   );
   if (statements.count > 0) return statements;
   throw malformed('the request has no SQL statement: send one as its body');
@@ -44,9 +47,9 @@ function isJson(body: Buffer, { request }: Exchange): boolean {
 }
 
 /** A text with SQL, and the values of its parameters from the URL. */
-function* fromText(body: Buffer, exchange: Exchange): Work<Statements> {
+function* fromText(body: Buffer, maxStatementBytes: number, exchange: Exchange): Work<Statements> {
   const values = valuesInUrl(exchange);
-  const script = yield* Script.split(body, exchange.memory);
+  const script = yield* Script.split(body, maxStatementBytes, exchange.memory);
   yield* checkScript(script, exchange.request.headers);
   const { count } = script;
   if (values.length > 0 && count > 1) {

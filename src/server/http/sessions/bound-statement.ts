@@ -1,8 +1,10 @@
+import { lengthOf } from '../../../formats/cells.ts';
 import { encodeParameters } from '../../../protocol/parameters.ts';
 import type { Value } from '../../../protocol/values.ts';
 import { HttpError } from '../http-error.ts';
-import { giveWay } from '../time-slice.ts';
+import { inSlices } from '../time-slice.ts';
 import type { ClientSession } from './client-session.ts';
+import { encodeLong, LONG_BYTES } from './long-values.ts';
 import { parameterNames } from './parameter-names.ts';
 import type { Ran, RowsReader } from './wire-session.ts';
 
@@ -28,9 +30,8 @@ export async function runBound(
 ): Promise<Ran> {
   const { named, sql, values } = statement;
   const bound = named.size === 0 ? values : inOrder(await parameterNames(session, sql), statement);
-  const parameters = encodeParameters(bound);
-  const pause = giveWay(sql.length + parameters.values.length);
-  if (pause !== undefined) await pause;
+  const isLong = bound.reduce((sum, value) => sum + lengthOf(value), 0) > LONG_BYTES;
+  const parameters = isLong ? await inSlices(encodeLong(bound)) : encodeParameters(bound);
   return session.run(sql, parameters, reader);
 }
 

@@ -73,6 +73,10 @@ export class ClientSession {
     this.#opening = opening;
   }
 
+  get maxStatementBytes(): number {
+    return this.#sessions.maxStatementBytes;
+  }
+
   get inTransaction(): boolean {
     return this.#session?.inTransaction === true;
   }
@@ -167,7 +171,7 @@ export class ClientSession {
 
   /** SQLite would refuse the statement, too, but only after it was copied several times. */
   #checkLength(sql: string): void {
-    if (sql.length > this.#sessions.maxStatementBytes) throw DqliteError.of('statementTooLong');
+    if (sql.length > this.maxStatementBytes) throw DqliteError.of('statementTooLong');
   }
 
   async #refuseWrite(sql: string): Promise<void> {

@@ -1,4 +1,5 @@
 import { noParameters } from '../../../protocol/parameters.ts';
+import { utf8Of } from '../body/charset.ts';
 import { Script } from '../body/script.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { inSlices } from '../time-slice.ts';
@@ -13,7 +14,9 @@ export async function runScript(
   sql: string,
   memory: HeldMemory,
 ): Promise<void> {
-  const script = await inSlices(Script.of(sql, memory));
+  const bytes = await inSlices(utf8Of(sql));
+  memory.take(bytes.length);
+  const script = await inSlices(Script.split(bytes, session.maxStatementBytes, memory));
   let committed = 0;
   const run = async (step: number): Promise<void> => {
     const { commits } = session;
@@ -27,6 +30,6 @@ export async function runScript(
       ? partlyCommitted(committed, error.message)
       : error;
   } finally {
-    memory.free(script.bytes.length);
+    memory.free(bytes.length);
   }
 }

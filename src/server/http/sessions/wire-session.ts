@@ -8,7 +8,9 @@ import { noParameters, type Parameters } from '../../../protocol/parameters.ts';
 import { type Request, requests } from '../../../protocol/requests.ts';
 import { decodeResponse, type Response, type ResponseOf } from '../../../protocol/responses.ts';
 import { Writer } from '../../../protocol/words.ts';
+import { inSlices } from '../time-slice.ts';
 import type { Link, LinkUser, OpenLink } from './link.ts';
+import { decodeLong, LONG_BYTES } from './long-values.ts';
 import { haveSameCounts, newState, type SessionState } from './session-state.ts';
 
 /** Some of the rows of a result. */
@@ -246,7 +248,10 @@ export class WireSession implements LinkUser {
     for (;;) {
       const frame = this.#framer.next();
       if (frame !== undefined) {
-        const response = decodeResponse(frame);
+        const response =
+          frame.body.length > LONG_BYTES
+            ? await inSlices(decodeLong(frame))
+            : decodeResponse(frame);
         if (response === undefined) throw this.#outOfStep(`an unknown answer (type ${frame.type})`);
         if (this.#setsCounts) {
           this.#setsCounts = false;
