@@ -18,12 +18,12 @@ WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 COPY packages/client/package.json packages/client/
 COPY packages/console/package.json packages/console/
-RUN npm install --no-save
+RUN npm install --no-save --ignore-scripts
 COPY tsconfig.json ./
 COPY scripts/*.mjs scripts/*.cjs scripts/
 COPY src src
 COPY packages packages
-RUN npm run build && npm prune --omit=dev
+RUN npm run build && npm prune --omit=dev --ignore-scripts
 
 FROM node
 WORKDIR /opt/dqlited

@@ -1,5 +1,5 @@
 /**
- * Gets the addon of a checkout (native-aio/): takes a prebuilt addon of the right version, or builds the addon with cargo. A server
+ * Gets the addon of a checkout or of an installed package (native-aio/): takes a prebuilt addon of the right version, or builds the addon with cargo. A server
  * works without the addon, and is slower.
  *
  * Usage as a program: node scripts/addon.mjs FOLDER. It builds the addon in FOLDER at the lowest priority.
@@ -86,10 +86,10 @@ function startBuilder(folder, lockFile) {
 
 /**
  * The state of the addon for the sources in `folder`: `there`, `missing`, `failed` when cargo could not build it, `impossible`
- * without sources or cargo.
+ * without Linux, sources or cargo.
  */
 function stateOf(folder, say) {
-  if (!existsSync(join(folder, 'build.mjs'))) return 'impossible';
+  if (process.platform !== 'linux' || !existsSync(join(folder, 'build.mjs'))) return 'impossible';
   const [digest, state] = (read(join(folder, stampName)) ?? '').split(' ');
   const current = digestOf(folder);
   if (digest === current && (state === 'failed' || (state === 'there' && hasFile(folder)))) {
@@ -99,7 +99,8 @@ function stateOf(folder, say) {
   const isPrebuilt = digest === '' || !hasCargo();
   if (isPrebuilt && isInstalled(folder)) return remember(folder, current, 'there');
   if (hasCargo()) return 'missing';
-  if (digest !== current) say('no cargo here: servers run without the addon, and are slower');
+  if (digest !== current)
+    say('no cargo here: servers run without the addon, and are slower until you install cargo');
   return remember(folder, current, 'impossible');
 }
 

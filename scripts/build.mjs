@@ -3,7 +3,7 @@
  * fast as hundreds of small ones. The stack of an error names lines in dist/js/. With `NODE_OPTIONS=--enable-source-maps` it names
  * lines in src/.
  */
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -92,7 +92,18 @@ export async function compile(root, out) {
   const inputs = results.flatMap(({ metafile }) => Object.keys(metafile.inputs));
   inputs.push(...(await buildPrograms(options, Object.fromEntries(present))));
   inputs.push(...(await buildAmazon(root, out)));
+  inputs.push(copySqlite(root, out));
   writeFileSync(join(out, 'LICENSES'), licenses(root, inputs));
+}
+
+/**
+ * The package with SQLite is no dependency of ours: it asks for Node.js 22, although all that we use of it runs on 20, and npm would
+ * warn each user. Returns the path of the copied file.
+ */
+function copySqlite(root, out) {
+  const path = 'node_modules/@sqlite.org/sqlite-wasm/dist/sqlite3.wasm';
+  copyFileSync(join(root, path), join(out, 'sqlite3.wasm'));
+  return path;
 }
 
 /** The licenses of the packages that `files` belong to, which are paths from `root`. */

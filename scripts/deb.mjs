@@ -62,7 +62,8 @@ function addProgram(tree, node, version) {
   const report = run('npm', 'pack', '--json', '--dry-run', '--ignore-scripts');
   const [{ files }] = JSON.parse(report.slice(report.indexOf('[')));
   const program = /^(bin|dist|native-aio|packages)\/|^package\.json$/;
-  const isNeeded = ({ path }) => program.test(path) && !/\.(map|d\.ts)$/.test(path);
+  const isNeeded = ({ path }) =>
+    program.test(path) && !/\.(map|d\.ts|rs)$|\/Cargo\.|\/build\./.test(path);
   for (const { path } of files.filter(isNeeded)) copy(join(root, path), join(tree, home, path));
   const installed = run('npm', 'ls', '--omit=dev', '--all', '--parseable').trim().split('\n');
   for (const folder of installed.filter(

@@ -79,6 +79,12 @@ function packages(root) {
         'install',
         '--no-save',
         '--include=dev',
+        // The script `prepare` would wait for the lock that this process holds.
+        '--ignore-scripts',
+        // An npm that runs this script hands its own flags down.
+        '--global=false',
+        '--dry-run=false',
+        `--prefix=${root}`,
         '--no-fund',
         '--no-audit',
         '--loglevel=error',

@@ -1,9 +1,9 @@
 /**
  * Makes the declarations of the packages: one file for each module that programs import. The modules are those of
- * tsconfig.types.json. Run as a program, it writes the declarations of the package `dqlited` into dist/types/.
+ * tsconfig.types.json.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -70,7 +70,8 @@ function joined(index, names) {
   ].join('\n');
 }
 
-if (realpathSync(process.argv[1] ?? '.') === fileURLToPath(import.meta.url)) {
+/** Writes the declarations of the package `dqlited` into dist/types/. */
+export function writeDeclarations() {
   const folder = join(root, 'dist/types');
   mkdirSync(folder, { recursive: true });
   const { kysely: _, ...own } = declarations();

@@ -1,13 +1,22 @@
 // Starts a cluster of three servers on this machine, with their data in ./data.
 import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 
-const program = new URL('../../bin/dqlited', import.meta.url).pathname;
+// Outside of a checkout, `npm run` finds the installed program.
+const ofCheckout = fileURLToPath(new URL('../../bin/dqlited', import.meta.url));
+const program = existsSync(ofCheckout) ? ofCheckout : 'dqlited';
+const servers = (process.env.SERVERS ?? '127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003').split(',');
 
-for (const id of [1, 2, 3]) {
-  const address = `127.0.0.1:900${id}`;
-  const join = id === 1 ? [] : ['--join', '127.0.0.1:9001'];
+for (const [at, address] of servers.entries()) {
+  const id = at + 1;
+  const join = id === 1 ? [] : ['--join', servers[0]];
   const flags = ['--address', address, '--data-dir', `data/${id}`, '--log-level', 'warn', ...join];
   const server = spawn(program, ['start', ...flags], { stdio: ['ignore', 'pipe', 'inherit'] });
+  server.on('error', (error) => {
+    console.error(`cannot run dqlited (${error.code}): README.md says how to install it`);
+    process.exit(1);
+  });
   server.on('exit', () => console.log(`${address} has ended`));
   // The next server joins the cluster, so this one has to be ready.
   await new Promise((ready) => server.stdout.once('data', ready));

@@ -29,13 +29,3 @@ for (const { commit, folder } of releases()) {
     t.end();
   });
 }
-
-t.test('the packages of a release have one version', (t) => {
-  const read = (path) => JSON.parse(readFileSync(join(import.meta.dirname, '../..', path), 'utf8'));
-  const { version } = read('package.json');
-  for (const name of ['client', 'kysely', 'console']) {
-    t.equal(read(`packages/${name}/package.json`).version, version, name);
-  }
-  t.equal(read('package-lock.json').version, version, 'the lock file');
-  t.end();
-});

@@ -16,9 +16,7 @@ export async function packedPackage(t: Test): Promise<string> {
   const run = (command: string, ...args: string[]): void => {
     execFileSync(...outside(command, args), { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] });
   };
-  run('node', 'scripts/setup.mjs');
-  run('node', 'scripts/types.mjs');
-  run('npm', 'pack', '--ignore-scripts', '--loglevel=error', '--pack-destination', folder);
+  run('npm', 'pack', '--loglevel=error', '--pack-destination', folder);
   const [tarball = ''] = readdirSync(folder);
   const target = join(folder, 'node_modules/dqlited');
   mkdirSync(target, { recursive: true });

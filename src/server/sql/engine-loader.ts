@@ -33,7 +33,9 @@ export interface CompiledEngine {
 /** Reads and compiles a build of SQLite. @throws UsageError when the package is not installed */
 export function compileEngine(name: EngineName): CompiledEngine {
   if (name === 'sqlite-wasm') {
-    return { module: compile('@sqlite.org/sqlite-wasm/sqlite3.wasm'), glue: undefined };
+    // The build copies the file beside the compiled program.
+    const folder = import.meta.url.endsWith('.ts') ? '@sqlite.org/sqlite-wasm' : '.';
+    return { module: compile(`${folder}/sqlite3.wasm`), glue: undefined };
   }
   const directory = '@journeyapps/wa-sqlite/dist';
   const glue = installed(`${directory}/wa-sqlite.mjs`).toString();
@@ -68,11 +70,8 @@ function installed(file: string): Buffer {
   try {
     return readFileSync(createRequire(import.meta.url).resolve(file));
   } catch (error) {
-    throw new UsageError(
-      `SQLite was not found (${file}): run "npm ci" where dqlited is installed`,
-      {
-        cause: error,
-      },
-    );
+    throw new UsageError(`SQLite was not found (${file}): install dqlited again`, {
+      cause: error,
+    });
   }
 }

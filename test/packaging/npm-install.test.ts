@@ -1,0 +1,238 @@
+/** Installs in each way that docs/install.md names, with the real npm, outside of the checkout. */
+import { execFile } from 'node:child_process';
+import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import t from 'tap';
+import { packageVersion } from '../../src/server/process/package-version.ts';
+import { nodeRelease } from '../interop/tools.ts';
+import { daemonFor, directoryUntilExit, startDaemon } from '../support/daemon.ts';
+import { outside } from '../support/outside.ts';
+import { freePort, launchServer } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
+
+t.setTimeout(1_100_000);
+const slow = { timeout: 600_000 };
+
+const root = join(import.meta.dirname, '../..');
+const base = directoryUntilExit();
+const version = packageVersion();
+const source = join(base, 'source');
+const gitUrl = `git+file://${source}`;
+const release = join(base, 'release');
+const tarball = (name) => join(release, `${name}-${version}.tgz`);
+
+// biome-ignore lint/style/noProcessEnv: the test decides which programs npm finds
+const path = process.env.PATH.split(':').filter((folder) => !folder.includes('node_modules'));
+const cargo = path.map((folder) => join(folder, 'cargo')).find(existsSync);
+const withoutCargo = path.filter((folder) => !existsSync(join(folder, 'cargo'))).join(':');
+const withCargo = `${cargoWithCrates()}:${path.join(':')}`;
+const needsCargo = { ...slow, skip: cargo === undefined && 'cargo is not installed' };
+
+t.test('one script makes the files of a release in a fresh clone', slow, async (t) => {
+  await commitWorkingFiles();
+  // The addon of the checkout saves a run of cargo. The tests for git URLs build their own.
+  for (const name of readdirSync(join(root, 'native-aio')).filter((one) => one.endsWith('.node'))) {
+    cpSync(join(root, 'native-aio', name), join(source, 'native-aio', name));
+  }
+  const node = nodeRelease('26.15.0').command;
+
+  await run(source, ['npm', 'run', 'release', '--', '--out', release, '--node', node]);
+
+  const { stdout } = await run(release, ['sha256sum', '--check', 'SHA256SUMS']);
+  t.match(stdout.trim().split('\n'), [
+    `dqlited-${version}.tgz: OK`,
+    `dqlited-client-${version}.tgz: OK`,
+    `dqlited-kysely-${version}.tgz: OK`,
+    /^dqlited_.*\.deb: OK$/,
+  ]);
+});
+
+t.test('the tarball, globally', slow, async (t) => {
+  const prefix = folder('tarball-global');
+  await install(t, base, ['--global', '--prefix', prefix, tarball('dqlited')], withoutCargo);
+  t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: await bestDisk(t) });
+});
+
+t.test('the tarball as a dependency of the guest book', slow, async (t) => {
+  const app = copyOfExample('guestbook');
+  await install(t, app, [tarball('dqlited')], withoutCargo);
+  t.match(await serves(t, join(app, 'node_modules/.bin/dqlited')), { disk: await bestDisk(t) });
+  await showsGuestBook(t, app);
+});
+
+t.test('the guest book in a checkout', slow, async (t) => {
+  const app = join(source, 'examples/guestbook');
+  await install(t, app, [], withoutCargo);
+  await showsGuestBook(t, app);
+});
+
+t.test('the notes with their servers', slow, async (t) => {
+  const app = copyOfExample('notes');
+  await install(t, app, [tarball('dqlited')], withoutCargo);
+  const addresses = [await freePort(), await freePort()].map((port) => `127.0.0.1:${port}`);
+  const environment = {
+    SERVERS: addresses.join(),
+    PATH: `${app}/node_modules/.bin:${withoutCargo}`,
+  };
+  // The servers are in the process group of their parent, and end with it.
+  const args = ['-C', app, 'setsid', process.execPath, 'servers.js'];
+  const ready = addresses[0];
+  const started = launchServer({ command: 'env', args, port: 0, ready, environment });
+  t.teardown(() => process.kill(-started.server.processId, 'SIGKILL'));
+  await started.ready;
+  t.match(await pageOf(t, app, ['app.js'], environment), /<form/);
+});
+
+t.test('the client and the dialect', slow, async (t) => {
+  const app = project('dialect');
+  await install(t, app, ['kysely@0.28', tarball('dqlited-client'), tarball('dqlited-kysely')]);
+  const server = await daemonFor(t);
+  const program = `
+    import { connect } from '@dqlited/client';
+    import { DqliteDialect } from '@dqlited/kysely';
+    import { Kysely } from 'kysely';
+    const dialect = new DqliteDialect(() => connect('dqlite://${server.address}/app'));
+    const database = new Kysely({ dialect });
+    await database.schema.createTable('t').addColumn('answer', 'integer').execute();
+    await database.insertInto('t').values({ answer: 42 }).execute();
+    console.log(await database.selectFrom('t').selectAll().execute());
+    await database.destroy();`;
+  const { stdout } = await run(app, [process.execPath, '--input-type=module', '--eval', program]);
+  t.equal(stdout, '[ { answer: 42 } ]\n');
+});
+
+t.test('a git URL as a dependency', needsCargo, async (t) => {
+  const app = project('git-dependency');
+  await install(t, app, [gitUrl], withCargo);
+  t.match(await serves(t, join(app, 'node_modules/.bin/dqlited')), { disk: await bestDisk(t) });
+  const program = "import 'dqlited'; import 'dqlited/server'; import 'dqlited/testing';";
+  await run(app, [process.execPath, '--input-type=module', '--eval', program]);
+  t.ok(existsSync(join(app, 'node_modules/dqlited/dist/types/server.d.ts')));
+});
+
+t.test('a git URL, globally, first without cargo', needsCargo, async (t) => {
+  const prefix = folder('git-global');
+  const installed = join(prefix, 'lib/node_modules/dqlited');
+  await install(t, base, ['--global', '--prefix', prefix, gitUrl], withoutCargo);
+  t.ok(lstatSync(installed).isDirectory(), 'no link to the clone of npm');
+  const builder = join(installed, 'native-aio/build.mjs');
+  t.match(await serves(t, join(prefix, 'bin/dqlited')), {
+    disk: 'node',
+    diskReason: `the addon for io_uring is not built: install cargo, run "node ${builder}", and start the server again`,
+  });
+
+  // Runs that command as the installation of a tarball without an addon does.
+  await run(base, ['npm', 'rebuild', '--global', '--prefix', prefix, 'dqlited'], withCargo);
+  t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: await bestDisk(t) });
+});
+
+/** Makes a repository of the files of this checkout, with the changes that are not committed yet. */
+async function commitWorkingFiles() {
+  const list = ['git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
+  for (const name of (await run(root, list)).stdout.split('\0').filter(Boolean)) {
+    const isNeeded = !name.startsWith('test/') && existsSync(join(root, name));
+    if (isNeeded) cpSync(join(root, name), join(source, name));
+  }
+  const git = ['git', '-c', 'user.name=test', '-c', 'user.email=test@example.invalid'];
+  for (const args of ['init --quiet', 'add --all', 'commit --quiet --no-gpg-sign -m all']) {
+    await run(source, [...git, ...args.split(' ')]);
+  }
+}
+
+/** A folder with the real cargo, which finds the crates that the checkout has compiled. So only the addon itself is compiled again. */
+function cargoWithCrates() {
+  const tools = folder('tools');
+  const target = join(root, 'native-aio/target');
+  const script = `#!/bin/sh\nmkdir -p '${target}' && ln -sfn '${target}' target && exec '${cargo}' "$@"\n`;
+  writeFileSync(join(tools, 'cargo'), script, { mode: 0o755 });
+  return tools;
+}
+
+function run(cwd, command, programs = path.join(':')) {
+  const options = { cwd, maxBuffer: 64 << 20 };
+  const variables = [`PATH=${programs}`, 'npm_config_prefer_offline=true'];
+  return promisify(execFile)(...outside('env', [...variables, ...command]), options);
+}
+
+async function install(t, cwd, args, programs) {
+  const command = ['npm', 'install', '--no-audit', '--no-fund', '--loglevel=warn', ...args];
+  const { stderr } = await run(cwd, command, programs);
+  t.notMatch(stderr, /EBADENGINE/);
+}
+
+function folder(name) {
+  mkdirSync(join(base, name));
+  return join(base, name);
+}
+
+function project(name) {
+  const made = folder(name);
+  writeFileSync(join(made, 'package.json'), '{}');
+  return made;
+}
+
+function copyOfExample(name) {
+  const copy = join(folder(name), 'apps', name);
+  cpSync(join(source, 'examples', name), copy, { recursive: true });
+  return copy;
+}
+
+/** io_uring, unless this machine forbids it or the checkout has no addon. */
+async function bestDisk(t) {
+  return (await serves(t, join(root, 'bin/dqlited'))).disk;
+}
+
+/** The program starts a server that writes, reads and shows its console. Returns the status of that server. */
+async function serves(t, command) {
+  const directory = directoryUntilExit();
+  const server = await startDaemon({ command, directory });
+  try {
+    const sql = 'CREATE TABLE t AS SELECT 42 AS answer; SELECT answer FROM t';
+    const rows = await run(base, [
+      command,
+      'sql',
+      '-s',
+      server.address,
+      '--format=csv',
+      'app',
+      sql,
+    ]);
+    t.match(rows.stdout, /answer\s+42/);
+    const url = `http://${server.address}/`;
+    const page = await (await fetch(url, { headers: { accept: 'text/html' } })).text();
+    const [, script] = /<script[^>]* src="([^"]+)"/.exec(page) ?? [];
+    t.equal((await fetch(new URL(script, url))).status, 200, 'the console has its script');
+    const { stdout } = await run(base, [command, 'status', '--data-dir', directory, '--json']);
+    const status = JSON.parse(stdout);
+    t.equal(status.version, version);
+    return status;
+  } finally {
+    await server.kill();
+  }
+}
+
+async function showsGuestBook(t, app) {
+  const address = `127.0.0.1:${await freePort()}`;
+  const environment = { CLUSTER: address, DATA: directoryUntilExit() };
+  t.match(await pageOf(t, app, ['app.js', '1'], environment), `${address} leads`);
+}
+
+/** Starts an example, and returns its page. */
+async function pageOf(t, app, [file, ...args], variables) {
+  const port = await freePort();
+  const { server } = launchServer({
+    command: process.execPath,
+    args: [join(app, file), ...args],
+    port,
+    ready: '',
+    environment: { ...variables, PORT: String(port) },
+  });
+  t.teardown(() => server.kill());
+  const get = () => fetch(`http://127.0.0.1:${port}/`).catch(() => undefined);
+  await until(
+    async () => (await get())?.ok === true,
+    () => `${server.ending}: ${server.log()}`,
+  );
+  return (await get()).text();
+}
