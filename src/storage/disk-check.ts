@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { needsFlush } from './device-cache.ts';
 import { blockBytes, type Disk, writeWhole } from './disk.ts';
 import { closeDescriptor, NodeDisk, openDescriptor } from './node-disk.ts';
-import { type DiskBackend, diskBackends, openDisk } from './open-disk.ts';
+import { type DiskBackend, diskBackends, openDisk, refusalOfWrite } from './open-disk.ts';
 
 /** One page of a database, and a group of pages. */
 const appendSizes = [4096, 65_536] as const;
@@ -53,7 +53,8 @@ export async function checkDisk(directory: string, seconds: number): Promise<Dis
   await writeWhole(node, path, Buffer.alloc(fileBytes));
   try {
     const { directIo, flushes } = await describe(path);
-    const opened = diskBackends.map(open);
+    const opened: Opened[] = [];
+    for (const backend of diskBackends) opened.push(await open(backend, directory));
     const budgetMs = (seconds * 1000) / (opened.length * appendSizes.length * rounds);
     for (let round = 0; round < rounds; round++) {
       for (const sizeBytes of appendSizes) {
@@ -86,10 +87,14 @@ interface Opened {
   readonly latencies: Map<number, number[]>;
 }
 
-function open(backend: DiskBackend): Opened {
+async function open(backend: DiskBackend, directory: string): Promise<Opened> {
   const latencies = new Map<number, number[]>();
   try {
-    return { backend, disk: openDisk(backend).disk, obstacle: undefined, latencies };
+    const disk: Opened['disk'] = openDisk(backend).disk;
+    const refusal = await refusalOfWrite(disk, directory);
+    if (refusal === undefined) return { backend, disk, obstacle: undefined, latencies };
+    disk.close?.();
+    return { backend, disk: undefined, obstacle: `the kernel answers ${refusal}`, latencies };
   } catch (error) {
     return { backend, disk: undefined, obstacle: (error as Error).message, latencies };
   }

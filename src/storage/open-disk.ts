@@ -42,7 +42,7 @@ export async function openDiskFor(
 ): Promise<OpenedDisk> {
   const opened = openDisk(wanted);
   if (wanted !== 'auto' || opened.backend !== 'thread') return opened;
-  const refusal = await refusalOfWrite(opened.disk, join(directory, 'tmp-probe'));
+  const refusal = await refusalOfWrite(opened.disk, directory);
   if (refusal === undefined) return opened;
   if (opened.disk instanceof NativeDisk) opened.disk.close();
   const reason = `${opened.reason}; the kernel refuses the writes of a writer thread: ${refusal}`;
@@ -52,8 +52,12 @@ export async function openDiskFor(
 /** The errors with which a kernel or a sandbox refuses a system call or one of its flags. */
 const refusals = ['ENOTSUP', 'ENOSYS', 'EINVAL', 'EPERM'];
 
-/** Other failures, such as a full disk, are left to the writes of the log, which know what to do. */
-async function refusalOfWrite(disk: Disk, path: string): Promise<string | undefined> {
+/**
+ * Tries a durable write in `directory`, and returns the code with which the kernel refuses it. Other failures, such as a full disk, are
+ * left to the writes of the log, which know what to do.
+ */
+export async function refusalOfWrite(disk: Disk, directory: string): Promise<string | undefined> {
+  const path = join(directory, `tmp-probe-${process.pid}`);
   try {
     await touch(path);
     const file = await disk.openLog(path);

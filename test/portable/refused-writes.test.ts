@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { loadNativeAddon } from '../../src/native/addon.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
+import { daemonCommand, program, temporaryDirectory } from '../support/daemon.ts';
+import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
 
 const noCompiler = spawnSync('cc', ['--version']).status === 0 ? false : 'cc is not installed';
@@ -25,5 +26,9 @@ for (const refusal of ['EOPNOTSUPP', 'EPERM']) {
     t.match(await dqlited(['sql', '-s', server.address, 'app', sql]), { code: 0, out: /42/ });
     const { out } = await dqlited(['status', '--data-dir', directory, '--json']);
     t.match(JSON.parse(out), { disk: 'node', diskReason: /the kernel refuses the writes/ });
+
+    const check = [`LD_PRELOAD=${library}`, program, 'check', 'disk', folder, '--seconds', '1'];
+    const report = execFileSync(...outside('env', check), { encoding: 'utf8' });
+    t.match(report, /thread.*the kernel answers E/);
   });
 }
