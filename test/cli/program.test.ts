@@ -54,7 +54,7 @@ t.test('a command that is used wrongly ends with code 2 and a message', async (t
     [['nonsense'], /unknown command 'nonsense'/],
     [['start', '--voters', '4'], /--voters must be odd/],
     [['start', '--id', 'x', '--log-level', 'y'], /2 settings need attention/],
-    [['sql', 'app', 'SELECT 1', '--format', 'xml'], /Allowed choices are table, json, csv/],
+    [['sql', 'app', 'SELECT 1', '--format', 'xml'], /must be one of table, json, csv/],
     [['sql', '-s', 'nowhere:0', 'app', 'SELECT 1'], /It must be one or more of HOST:PORT/],
     [['cluster', 'add', '2', '0.0.0.0:9001'], /that other machines can dial/],
     [['cluster', 'assign', '1', 'king'], /It must be one of voter, standby, spare/],
