@@ -44,6 +44,8 @@ const longFiles = [
   'server/larger-transactions',
   'server/long-statements',
   'server/tls',
+  'server/tokens',
+  'server/lasting-streams',
   'server/writes-together',
 ];
 

@@ -86,7 +86,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'server/http': [
     ...['base', 'certificates', 'protocol', 'formats', 'client', 'gateway', 'gateway/ports'],
     ...['server/settings', 'server/access', 'server/clients', 'server/observe'],
-    ...['gateway/sessions', 'server/metrics'],
+    ...['admin', 'gateway/sessions', 'server/metrics'],
   ],
   'server/forming': [
     ...['base', 'protocol', 'storage', 'client', 'admin', 'server/process', 'server/settings'],

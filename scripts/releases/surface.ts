@@ -5,6 +5,7 @@ import { PassThrough } from 'node:stream';
 import type { Command } from 'commander';
 import { errorTable } from '../../src/base/errors.ts';
 import { createProgram } from '../../src/cli/program.ts';
+import type { Route } from '../../src/server/http/route.ts';
 import { routeTable, type ServerView } from '../../src/server/http/route-table.ts';
 import { metrics } from '../../src/server/metrics/metrics.ts';
 import { fileKeyOf, settingNames, variableOf } from '../../src/server/settings/options.ts';
@@ -21,6 +22,11 @@ const modules = {
   'dqlited/testing': 'src/testing/index.ts',
 };
 
+/** Every route of the HTTP server. */
+export function allRoutes(): readonly Route[] {
+  return routeTable(anyServer(), '').routes;
+}
+
 /** The lines, sorted. Each begins with the kind of the thing, such as `flag` or `metric`. */
 export function surface(): string[] {
   const stream = new PassThrough();
@@ -30,7 +36,7 @@ export function surface(): string[] {
     ...settingNames.map((name) => `env ${variableOf(name)}`),
     ...settingNames.map((name) => `config-key ${fileKeyOf(name)}`),
     ...variablesInSources().map((name) => `env ${name}`),
-    ...routeTable(anyServer()).map(({ method, path }) => `http ${method} ${path}`),
+    ...allRoutes().map(({ method, path }) => `http ${method} ${path}`),
     ...metrics.map(({ name, type }) => `metric ${name} ${type}`),
     ...Object.entries(errorTable).map(([name, { wire }]) => `error ${name} ${wire}`),
     ...['.', 'packages/client', 'packages/kysely'].flatMap(packageLines),

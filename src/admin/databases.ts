@@ -20,6 +20,12 @@ const COUNTED_AT_ONCE = 16;
 const countTables =
   "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
 
+/** The database that a command names does not exist. */
+export class NoSuchDatabase extends UsageError {}
+
+/** The name of a new database is taken. */
+export class DatabaseExists extends UsageError {}
+
 /** Lists and changes whole databases of a cluster. */
 export class Databases {
   readonly #leader: LeaderAccess;
@@ -40,6 +46,15 @@ export class Databases {
     };
     await Promise.all(Array.from({ length: COUNTED_AT_ONCE }, count));
     return listed;
+  }
+
+  /** Makes an empty database. */
+  async create(name: string): Promise<void> {
+    await LockedDatabase.with(this.#leader, name, async (locked) => {
+      if ((await this.#find(name)) !== undefined) throw existsAlready(name);
+      await locked.markCreated();
+      await locked.commit();
+    });
   }
 
   /** Deletes a database with everything in it. */
@@ -114,7 +129,7 @@ export class Databases {
 
   async #existing(name: string): Promise<ListedDatabase> {
     const found = await this.#find(name);
-    if (found === undefined) throw new UsageError(`there is no database "${name}"`);
+    if (found === undefined) throw new NoSuchDatabase(`there is no database "${name}"`);
     return found;
   }
 
@@ -172,7 +187,7 @@ export class Databases {
 }
 
 function existsAlready(name: string): UsageError {
-  return new UsageError(`there is a database "${name}" already: drop it first`);
+  return new DatabaseExists(`there is a database "${name}" already: drop it first`);
 }
 
 function bothExist(from: string, to: string, cause: Error): Failure {

@@ -55,7 +55,16 @@ export class DumpConnection {
     signal: AbortSignal | undefined,
     dial: Dial,
   ): Promise<DumpConnection> {
-    return new DumpConnection(address, await openSocket(address, signal, dial), signal);
+    const connection = new DumpConnection(address, await openSocket(address, signal, dial), signal);
+    if (dial.login === undefined) return connection;
+    try {
+      connection.#send({ kind: 'logIn', ...dial.login });
+      await connection.#input.answer();
+      return connection;
+    } catch (error) {
+      connection.close();
+      throw error;
+    }
   }
 
   private constructor(address: string, socket: Socket, signal: AbortSignal | undefined) {

@@ -57,6 +57,12 @@ export class LockedDatabase {
     }
   }
 
+  /** Makes the next `commit` create a database that does not exist: that takes a write. */
+  async markCreated(): Promise<void> {
+    this.#stopKeepingAlive();
+    await this.#exec('PRAGMA user_version = 0');
+  }
+
   /** Makes the next `commit` delete the database. Fails when the lock was lost meanwhile. */
   async markDeleted(): Promise<void> {
     this.#stopKeepingAlive();

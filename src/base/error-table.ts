@@ -226,6 +226,16 @@ const ownErrors = {
     message: 'wrong name or password',
     doc: 'The access file has no such user, or another password for it. The answer takes a second.',
   },
+  wrongToken: {
+    wire: 23,
+    message: 'the token is refused',
+    doc: 'The text also says why: no key of --jwt-key-file has signed the token, it has expired, or a claim has the wrong form.',
+  },
+  tokenEnded: {
+    wire: 23,
+    message: 'the token has expired, or its key was removed',
+    doc: 'The token was valid when the client logged in. The server closes the connection, and rolls back its transaction.',
+  },
   tooManyLogins: {
     wire: 5,
     message: 'too many wrong passwords: try again in some seconds',

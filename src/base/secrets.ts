@@ -2,6 +2,7 @@
 const secretForms = [
   /(dqlited-join:)[\w-]+/g,
   /(authorization\W{1,6}(?:Basic|Bearer) )[^\s"']+/gi,
+  /(\beyJ)[\w-]{1,500}\.eyJ[\w.-]+/g,
   /(\bscrypt:)[\w+/=:$.-]+/g,
   /(:\/\/)[^\s/]{1,500}(?=@)/g,
   /(-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----)[^-]+/g,

@@ -4,10 +4,13 @@ import type { Command } from 'commander';
 import { UsageError } from '../base/errors.ts';
 import { textOfFile } from '../base/text-file.ts';
 import { print, type Terminal } from './terminal.ts';
+import { addTokenCommands } from './token-commands.ts';
 
-/** Adds `dqlited access password`. */
+/** Adds `dqlited access ...`. */
 export function addAccessCommands(program: Command, terminal: Terminal): void {
-  const access = program.command('access').description('help with the access file of a server');
+  const access = program
+    .command('access')
+    .description('make passwords, keys and tokens for clients');
   access
     .command('password')
     .description('read a password, and print what the access file has to hold for it')
@@ -27,6 +30,7 @@ Example of a line in the access file:
       const { hashPassword } = await import('../server/access/password-hash.ts');
       await print(terminal, `${hashPassword(password)}\n`);
     });
+  addTokenCommands(access, terminal);
 }
 
 async function firstLine({ in: input }: Terminal): Promise<string> {

@@ -1,6 +1,6 @@
 import { access, constants } from 'node:fs/promises';
 import type { Command } from 'commander';
-import type { Dial } from '../../packages/client/src/socket.ts';
+import { type Dial, dialWithLogin } from '../../packages/client/src/socket.ts';
 import { UsageError } from '../base/errors.ts';
 import { connectTo } from '../native/endpoints.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../server/settings/tls-files.ts';
@@ -23,7 +23,9 @@ export async function prepareConnection(
   const problem = problemOfTls(options);
   if (problem !== undefined) throw new UsageError(problem);
   const files = tlsFilesOf(options) ?? (await readable(status?.tls?.files));
-  command.setOptionValue('dial', await dialWith(files, options.tls !== 'optional'));
+  const dial = await dialWith(files, options.tls !== 'optional');
+  const password = options.authToken?.trim();
+  command.setOptionValue('dial', password ? dialWithLogin(dial, { user: '', password }) : dial);
 }
 
 async function dialWith(files: TlsFiles | undefined, required: boolean): Promise<Dial> {

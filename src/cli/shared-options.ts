@@ -16,6 +16,7 @@ export interface ServersOptions extends TlsSettings {
   readonly servers: readonly string[];
   /** Connects to servers, with TLS if the options name certificates: see `prepareConnection`. */
   readonly dial: Dial;
+  readonly authToken?: string;
   readonly timeout: number;
 }
 
@@ -27,12 +28,14 @@ const defaultServers = [settings.address.fallback];
 /** Adds `--servers`, the options for TLS, and `--timeout`. */
 export function withServers(command: Command, timeoutMs: number): Command {
   return withTimeout(
-    withTls(command).addOption(
-      new Option('-s, --servers <ADDRESS[,ADDRESS…]>', 'one or more servers of the cluster')
-        .env('DQLITED_SERVERS')
-        .default(defaultServers, 'the server on this machine')
-        .argParser(parserOf(addresses)),
-    ),
+    withTls(command)
+      .addOption(
+        new Option('-s, --servers <ADDRESS[,ADDRESS…]>', 'one or more servers of the cluster')
+          .env('DQLITED_SERVERS')
+          .default(defaultServers, 'the server on this machine')
+          .argParser(parserOf(addresses)),
+      )
+      .addOption(new Option('--auth-token <TOKEN>', 'a signed token').env('DQLITED_AUTH_TOKEN')),
     timeoutMs,
   );
 }

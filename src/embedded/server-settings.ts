@@ -101,6 +101,43 @@ export interface ServerSettings {
    */
   readonly insecure?: boolean;
   /**
+   * Ed25519 public keys that sign the tokens of clients: see docs/security.md.
+   * Data then needs a token, a password or a certificate, also on this machine.
+   * Default: none: there are no tokens
+   */
+  readonly jwtKeyFile?: string | readonly string[];
+  /**
+   * Certificate for the address of --http, with those that lead to its CA.
+   * Default: that of --tls-cert
+   */
+  readonly httpTlsCert?: string;
+  /**
+   * Private key of the certificate for --http.
+   * Default: none
+   */
+  readonly httpTlsKey?: string;
+  /**
+   * Further host names under which this server answers HTTP without TLS.
+   * Default: none
+   */
+  readonly httpHost?: string | readonly string[];
+  /**
+   * Web pages that may use HTTP and WebSockets.
+   * Default: none
+   */
+  readonly httpOrigin?: string | readonly string[];
+  /**
+   * Proxies that may bring clients over plain HTTP, and whose X-Forwarded-For counts.
+   * Their clients need a password or a token.
+   * Default: none
+   */
+  readonly trustedProxy?: string | readonly string[];
+  /**
+   * Whether the first label of the host names the database of a URL that names none.
+   * Default: `false`
+   */
+  readonly databaseByHost?: boolean;
+  /**
    * Addresses of all servers of the cluster, the same list on each of them, this one included.
    * Servers with empty data directories found the cluster together, as soon as all of them answer. Later ones join it. One name that resolves to the addresses of all servers is also possible: then at least as many servers as --voters found the cluster. Without --address a server takes the address in the list that belongs to its machine.
    * Default: none: only a server with a local address starts a cluster of its own

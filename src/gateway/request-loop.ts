@@ -220,7 +220,7 @@ export class RequestLoop {
     if (!accessErrors.has(failure.code)) return;
     session.audit('refused', { reason: failure.message });
     // What this client sends next makes no sense without the refused right.
-    if (failure.code === 'mayNotEnter' || failure.code === 'mayNotSpeakRaft') session.end();
+    if (['mayNotEnter', 'tokenEnded', 'mayNotSpeakRaft'].includes(failure.code)) session.end();
   }
 }
 

@@ -110,10 +110,16 @@ export const requestTable = {
     doc: 'Sent by another server, before OPEN: the requests that follow are those of this user, whose name it has checked. Only dqlited has this request.',
     fields: { user: text },
   },
+  actForToken: {
+    type: 1,
+    schemas: [loginSchema + 1],
+    doc: 'Like `actFor`, for a client with a signed token: `grant` is JSON with its rights and their end. A server that does not know this request refuses it, so the client gets no rights there. Only dqlited has this request.',
+    fields: { grant: text },
+  },
   logIn: {
     type: 1,
     schemas: [loginSchema],
-    doc: 'Sent before OPEN by a client without a certificate: the name and the password of a user. Only dqlited has this request.',
+    doc: 'Sent before OPEN by a client without a certificate: the name and the password of a user, or an empty name and a signed token. Only dqlited has this request.',
     fields: { user: text, password: text },
   },
   open: {

@@ -214,6 +214,7 @@ export class Daemon {
           this.#duties.comparison.addTo(await built.entry.report(proposal)),
       }),
       ...{ onAudit: access.onAudit, identify: access.identifyUser, logIn: access.logIn },
+      identifyGrant: access.identifyGrant,
       longWork: built.longWork,
       onSlowStatement: (statement) => {
         slowStatements.add(statement);
@@ -233,7 +234,7 @@ export class Daemon {
     this.#connections = new ClientConnections({
       gateway: this.#gateway,
       identify: (origin) => access.identify(origin),
-      hasUsers: access.isRestricted,
+      hasUsers: access.takesLogins,
       adoptPeer: (socket, peer, rest, origin) => {
         access.watchServer(socket, origin);
         const hosts = access.isRestricted ? origin.tls?.certificate?.hosts : undefined;
@@ -287,7 +288,7 @@ export class Daemon {
   get consoleUrl(): string | undefined {
     const { http, httpOnMainPort } = this.#parts.config;
     const address = httpOnMainPort ? this.address : http;
-    const scheme = httpOnMainPort && this.#built.tls !== undefined ? 'https' : 'http';
+    const scheme = (httpOnMainPort ? this.#built.tls : this.#built.httpTls) ? 'https' : 'http';
     // An abstract unix socket has no URL.
     return address?.startsWith('@') === false ? `${scheme}://${address}/` : undefined;
   }
@@ -304,8 +305,8 @@ export class Daemon {
 
   /** Reads the certificates and the access file again. */
   async reload(): Promise<void> {
-    const { access, tls } = this.#built;
-    await Promise.all([access.reload(), tls?.reload()]);
+    const { access, httpTls, tls } = this.#built;
+    await Promise.all([access.reload(), tls?.reload(), httpTls?.reload()]);
   }
 
   /**
@@ -334,6 +335,7 @@ export class Daemon {
     this.#built.access.close();
     this.#built.sqlThreads.close();
     tls?.close();
+    this.#built.httpTls?.close();
     await Promise.all([listener.closeConnections(), httpListener.closeConnections()]);
     await this.#archive?.stop();
     await raft.stop();
@@ -348,7 +350,11 @@ export class Daemon {
       this.#built;
     const { identity } = this.#built;
     const onHttp: HttpPortParts['onHttp'] = (...connection) => this.#http.accept(...connection);
-    const httpPort = { tls, audit: access.audit, onHttp };
+    const httpPort = {
+      acceptor: this.#built.httpTls ?? tls?.acceptor,
+      audit: access.audit,
+      onHttp,
+    };
     httpListener.onConnection = (socket) => acceptHttp(socket, httpPort);
     listener.onConnection = (socket) => this.#connections.accept(socket);
     await listener.open(config.listen ?? identity.address);
@@ -400,6 +406,7 @@ export class Daemon {
       logger,
       operations: this.#operations,
       invitations: this.#invitations,
+      version: this.#parts.version,
     };
     return createHttpServer({ server, address: this.address });
   }

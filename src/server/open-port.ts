@@ -12,7 +12,8 @@ import { checkOwnAddress } from './members/own-address.ts';
 import { type PortProtection, protectPort } from './members/port-protection.ts';
 import type { ServerLog } from './observe/server-log.ts';
 import type { Config } from './settings/config.ts';
-import { openTls } from './tls/open-tls.ts';
+import type { HttpTls } from './tls/http-tls.ts';
+import { openHttpTls, openTls } from './tls/open-tls.ts';
 import type { ServerTls } from './tls/server-tls.ts';
 
 /** The parts that `openPort` works with. */
@@ -31,6 +32,8 @@ export interface OpenedPort {
   readonly protection: PortProtection;
   /** Undefined: this server has no certificate. */
   readonly tls: ServerTls | undefined;
+  /** Undefined: the address of --http has no certificate of its own. */
+  readonly httpTls: HttpTls | undefined;
   /** Connects to other servers. */
   readonly dial: Dial;
 }
@@ -47,6 +50,7 @@ export async function openPort({
   const config = await withNewAddress(given, (await directory.identity())?.address);
   await getCertificate(config, listener, logger);
   const tls = await openTls(config, access.audit, logger);
+  const httpTls = await openHttpTls(config, access.audit, logger);
   const protect = (address: string, isNew: boolean) =>
     protectPort({ config, listen: config.listen ?? address, directory, isNew, logger });
   let protection: PortProtection | undefined;
@@ -57,5 +61,5 @@ export async function openPort({
     await listener.open(config.listen ?? address);
   });
   protection ??= await protect(identity.address, false);
-  return { identity, protection, tls, dial: tls?.dial ?? connectTo };
+  return { identity, protection, tls, httpTls, dial: tls?.dial ?? connectTo };
 }

@@ -45,7 +45,8 @@ async function inviting(t: Test, credentials?: Credentials) {
     login: new HttpLogin(access),
     maxBodyBytes: 10_000,
     memory: new ClientMemory(100_000, clock, [], () => {}),
-    ownName: undefined,
+    upgrades: [],
+    site: { hosts: [], origins: [] },
     logger: nullLogger,
   });
   const { certificate, key } = credentials ?? (await credentialsFor(serverOn(['127.0.0.1'])));

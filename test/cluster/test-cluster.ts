@@ -70,10 +70,10 @@ export class TestCluster {
   }
 
   /** Starts one more server. It joins the cluster, unless it is the first one. */
-  async add(id = ++this.#lastId): Promise<Node> {
+  async add(id = ++this.#lastId, more: readonly string[] = []): Promise<Node> {
     const directory = join(this.#base, String(id));
     const joining = this.nodes.length === 0 ? [] : ['--join', this.addresses.join(',')];
-    const flags = [...this.#flags, ...joining];
+    const flags = [...this.#flags, ...joining, ...more];
     const port = await lastingPort();
     const process = await startDaemon({ directory, id, flags, port, ...this.#program });
     const node = { id, address: process.address, directory, process };

@@ -4,6 +4,7 @@ import type { Trace, TracePart } from '../../src/base/trace.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import { anybody, type Identity } from '../../src/gateway/ports/access.ts';
 import type { ClusterView, Leader } from '../../src/gateway/ports/cluster-view.ts';
+import type { Grant } from '../../src/gateway/ports/grant.ts';
 import { defaultSessionLimits, type SessionLimits } from '../../src/gateway/ports/limits.ts';
 import type { Output } from '../../src/gateway/ports/output.ts';
 import type { SlowStatement } from '../../src/gateway/ports/slow-statement.ts';
@@ -51,6 +52,7 @@ export interface HarnessOptions {
   readonly failureDomain?: bigint;
   /** See SharedParts. */
   readonly identify?: (user: string) => Identity;
+  readonly identifyGrant?: (grant: Grant) => Identity;
   /** The server starts as a follower. By default it leads. */
   readonly following?: boolean;
   /**
@@ -151,6 +153,7 @@ export class Harness {
       onSlowStatement: (statement) => this.slowStatements.push(statement),
       onClientMemoryFull: (heldBytes) => this.memoryFull.push(heldBytes),
       trace,
+      ...(options.identifyGrant && { identifyGrant: options.identifyGrant }),
       ...(options.identify && { identify: options.identify }),
     });
     if (options.following !== true) this.consensus.lead();

@@ -1,13 +1,11 @@
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import t from 'tap';
-import { Acknowledgements, allWell } from '../cluster/acknowledgements.ts';
+import { allWell } from '../cluster/acknowledgements.ts';
 import { TestCluster } from '../cluster/test-cluster.ts';
 import { LibsqlStream } from '../support/libsql.ts';
-import { outside } from '../support/outside.ts';
 import { ciOnly } from '../support/settings.ts';
 import { nodePackages, prismaPackages, type Tool } from './tools.ts';
+import { Workload } from './workload.ts';
 
 // The first run installs the packages.
 t.setTimeout(600_000);
@@ -34,43 +32,6 @@ const clients = {
   },
 };
 
-/** A running workload. */
-class Workload extends Acknowledgements {
-  readonly seen: Promise<unknown>;
-  readonly #child: ReturnType<typeof spawn>;
-  readonly #ended: Promise<unknown>;
-
-  constructor(folder: string, name: string, url: string) {
-    super();
-    const program = join(import.meta.dirname, 'http/workload.mjs');
-    const [command, args] = outside(process.execPath, [program, folder, name, url]);
-    this.#child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] });
-    this.#ended = new Promise((resolve) => this.#child.once('close', resolve));
-    let see: (seen: unknown) => void = () => {};
-    this.seen = new Promise((resolve) => {
-      see = resolve;
-    });
-    void this.#ended.then(() => see('the program has ended'));
-    if (this.#child.stdout === null) throw new Error('the output is piped');
-    createInterface(this.#child.stdout).on('line', (line) => {
-      const { error, value, ...seen } = JSON.parse(line);
-      const at = performance.now();
-      if (value === undefined) see(seen);
-      else if (error === undefined) this.acknowledged.push({ value, begunAt: at, endedAt: at });
-      else this.failed.push({ value, error: new Error(error) });
-    });
-  }
-
-  async stop(): Promise<void> {
-    this.#child.stdin?.end();
-    await this.#ended;
-  }
-
-  kill(): void {
-    this.#child.kill('SIGKILL');
-  }
-}
-
 const packages = nodePackages(join(import.meta.dirname, 'http'));
 const prisma: Tool = ciOnly.skip === false ? prismaPackages() : { missing: String(ciOnly.skip) };
 
@@ -87,7 +48,8 @@ t.test(
     const prismaFolder = prisma.missing === undefined ? prisma.command : '';
     const loads = names.map((name) => {
       const folder = name === 'prisma' ? prismaFolder : packages.command;
-      const load = new Workload(folder, name, `${url}/`);
+      const program = join(import.meta.dirname, 'http/workload.mjs');
+      const load = new Workload([process.execPath, program, folder, name, `${url}/`]);
       t.teardown(() => load.kill());
       return { name, load };
     });

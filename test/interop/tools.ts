@@ -72,14 +72,14 @@ export function goProgramWithC(source: string): Tool {
   return failure === undefined ? { command: output, args: [] } : { missing: failure };
 }
 
-/** `python/workload.py`, with the packages of `python/requirements.txt` in a virtual environment. */
-export function pythonProgram(): Tool {
-  return installAlone('python', installPython);
+/** `workload.py` in the folder `name`, with the packages of its `requirements.txt` in a virtual environment. */
+export function pythonProgram(name = 'python'): Tool {
+  return installAlone(name, () => installPython(name));
 }
 
-function installPython(): Tool {
-  const folder = join(import.meta.dirname, 'python');
-  const environment = join(cache, 'python');
+function installPython(name: string): Tool {
+  const folder = join(import.meta.dirname, name);
+  const environment = join(cache, name);
   const command = join(environment, 'bin/python');
   const requirements = join(folder, 'requirements.txt');
   const stamp = join(environment, 'installed.txt');

@@ -100,6 +100,15 @@ export const rows: Readonly<Record<string, Row>> = {
     first: true,
   },
   actFor: { send: frame(1, text('shop'), 128), allowed: ['server'], first: true },
+  actForToken: {
+    send: frame(
+      1,
+      text('{"name":"t","all":"read","read":[],"write":[],"expiresAtMs":null,"key":""}'),
+      130,
+    ),
+    allowed: ['server'],
+    first: true,
+  },
   connect: { send: frame(11, both(2, 'b:2')), allowed: ['server'], first: true },
 };
 

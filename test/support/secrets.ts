@@ -5,6 +5,7 @@ const secrets = new RegExp(
     'let(?: |%20)me(?: |%20)(?:see|do|in)',
     '(?:Basic|Bearer) [\\w+/]{8}',
     'scrypt:\\d',
+    'eyJ[\\w-]+\\.eyJ',
     'dqlited-join:[\\w-]{8}',
     // The beginnings of private keys on the curve P-256, in base64.
     'MIGHAgEAMBMGByqGSM49|MHcCAQEE',

@@ -8,6 +8,7 @@ const readers: {
   readonly [Name in keyof ConnectOptions]?: (text: string) => ConnectOptions[Name] | undefined;
 } = {
   tls: credentialsIn,
+  authToken: (text) => text || undefined,
   integers: (text) => (text === 'mixed' || text === 'bigint' ? text : undefined),
   timeoutMs: positive,
   connections: positive,

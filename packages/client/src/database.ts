@@ -77,7 +77,9 @@ export class Database extends Queries {
     super({ integers: options.integers ?? 'mixed', declaredTypes: options.declaredTypes === true });
     const { declaredTypes } = this.reading;
     const { connections = DEFAULT_CONNECTIONS, database, inProcess } = options;
-    const { password = '', tls, user } = options;
+    const { authToken, tls } = options;
+    const { password = '', user } =
+      authToken === undefined ? options : { user: '', password: authToken };
     const remote = tls === undefined ? dialWithNode : dialWithTls(dialWithNode, tls);
     const any: Dial = (endpoint, how) => inProcess?.(endpoint) ?? remote(endpoint, how);
     const dial = user === undefined ? any : dialWithLogin(any, { user, password });

@@ -22,6 +22,8 @@ export interface ConnectOptions {
   /** The name of a user in the access file of the servers, for clients without a certificate. Use it together with `tls`. */
   readonly user?: string;
   readonly password?: string;
+  /** A signed token, in place of `user` and `password`. Calls fail when it has expired. */
+  readonly authToken?: string;
   /**
    * Which servers answer queries that only read: `leader`, the default, or `all`. With `all` the reads grow with the cluster. A query
    * still sees everything that was written before it began, because a server asks the leader what the newest data is.

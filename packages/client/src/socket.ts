@@ -23,11 +23,10 @@ export interface Dial {
   readonly login?: Login;
 }
 
-/** A user of the servers, and his password. */
-export interface Login {
-  readonly user: string;
-  readonly password: string;
-}
+/** A user of the servers, and his password. With an empty name the password is a signed token. A server needs none to act for a user. */
+export type Login =
+  | { readonly user: string; readonly password: string }
+  | { readonly kind: 'actFor'; readonly user: string };
 
 /** Connects with `dial`, and logs in. */
 export function dialWithLogin(dial: Dial, login: Login): Dial {

@@ -3,8 +3,8 @@ import { escapedLines } from '../../base/terminal-text.ts';
 import { isNull, textOf } from '../../formats/cells.ts';
 import { enclosed, encodedText, joined, type Text, writeText } from '../../formats/long-text.ts';
 import type { RowPrinter, RowTarget } from '../../formats/row-printers.ts';
+import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
-import { quotedName } from './sql-names.ts';
 
 interface Query {
   readonly columns: readonly string[];

@@ -5,12 +5,12 @@ import { listDatabases } from '../../admin/database-list.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { rowFormats } from '../../formats/row-printers.ts';
+import { isOneOf } from '../../formats/sql-names.ts';
 import { memberTable } from '../cluster-output.ts';
+import { printDump } from './dump-command.ts';
 import { lineModes } from './line-modes.ts';
 import type { Mode } from './shell-output.ts';
 import type { ShellSession } from './shell-session.ts';
-import { dumpAsSql } from './sql-dump.ts';
-import { isOneOf } from './sql-names.ts';
 
 interface ShellCommand {
   /** The arguments, for people. */
@@ -77,7 +77,7 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
     usage: '[TABLE…]',
     doc: 'print the database, or some tables, as SQL',
     counts: [0, Number.POSITIVE_INFINITY],
-    run: (session, names) => dumpAsSql(session, withoutOptions('.dump', names)),
+    run: (session, names) => printDump(session, withoutOptions('.dump', names)),
   },
   read: {
     usage: 'FILE',

@@ -1,7 +1,7 @@
 import type { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
 import { ClientError } from '../../../packages/client/src/errors.ts';
+import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
-import { quotedName } from '../sql/sql-names.ts';
 import type { Chunk, Row } from './table.ts';
 
 /** One statement inserts many rows: up to so many values, and about so many characters. */

@@ -10,6 +10,7 @@ export interface Identity {
   readonly proof:
     | 'certificate'
     | 'password'
+    | 'token'
     | 'server'
     | 'unix socket'
     | 'same process'
@@ -19,6 +20,13 @@ export interface Identity {
    * change while the client is connected.
    */
   readonly rights: Rights | undefined;
+  /** With a token: everything that it allows, as the JSON of a `Grant`. */
+  readonly grant?: string;
+}
+
+/** Clients with the same key have the same rights at every moment. Only such clients may share a session. */
+export function clientKey({ grant, name, proof }: Identity): string {
+  return `${proof}\0${grant ?? name}`;
 }
 
 /** What somebody may do with a database. Who may write may also read. */
@@ -47,7 +55,7 @@ export interface AuditEvent {
   readonly details: { readonly [field: string]: unknown };
 }
 
-/** The name and the password of a user. */
+/** The name and the password of a user. With an empty name the password is a signed token. */
 export interface Login {
   readonly user: string;
   readonly password: string;
@@ -59,6 +67,14 @@ export const noRights: Rights = {
   changesCluster: false,
   speaksRaft: false,
   rightTo: () => undefined,
+};
+
+/** The rights of a server of the cluster, which opens databases only for its users. */
+export const serverRights: Rights = {
+  ...noRights,
+  known: true,
+  changesCluster: true,
+  speaksRaft: true,
 };
 
 /** A client that has not shown who it is, and may do nothing. */
@@ -110,6 +126,7 @@ const needs: {
   inquire: 'cluster',
   connect: 'raft',
   actFor: 'raft',
+  actForToken: 'raft',
   page: 'raft',
   logIn: 'nothing',
 };
@@ -127,7 +144,9 @@ export function checkRequest(identity: Identity, request: Request): void {
   const { name, rights } = identity;
   const need = needs[request.kind];
   if (rights === undefined || need === 'nothing') return;
-  if (!rights.known) throw DqliteError.refusal('mayNotEnter', name);
+  if (!rights.known) {
+    throw DqliteError.refusal(identity.proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
+  }
   if (need === 'cluster' && !rights.changesCluster) {
     throw DqliteError.refusal('mayNotChangeCluster', name);
   }
@@ -143,7 +162,7 @@ export function checkDatabase({ name, rights }: Identity, database: string): voi
 
 /** The errors of clients that may not do what they want. */
 export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
-  ...(['mayNotEnter', 'mayNotOpen', 'mayOnlyRead'] as const),
+  ...(['mayNotEnter', 'tokenEnded', 'mayNotOpen', 'mayOnlyRead'] as const),
   ...(['mayNotChangeCluster', 'mayNotSpeakRaft'] as const),
 ]);
 

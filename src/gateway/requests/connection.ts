@@ -1,7 +1,9 @@
+import { DqliteError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import { heededFlag, openFlag } from '../../protocol/open-flags.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
+import { parseGrant } from '../ports/grant.ts';
 import type { Session } from '../sessions/session.ts';
 import { ToldState } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -15,7 +17,15 @@ export function client(session: Session, _request: RequestOf<'client'>): undefin
 
 /** Another server sends the requests of its own users, for example of those who speak HTTP. */
 export function actFor(session: Session, { user }: RequestOf<'actFor'>): undefined {
-  session.actFor(user);
+  session.actFor(session.shared.identify(user));
+  session.reply({ kind: 'empty', unused: 0n });
+}
+
+export function actForToken(session: Session, request: RequestOf<'actForToken'>): undefined {
+  const grant = parseGrant(request.grant);
+  const identity = grant && session.shared.identifyGrant?.(grant);
+  if (identity === undefined) throw DqliteError.of('wrongToken', 'its rights cannot be read');
+  session.actFor(identity);
   session.reply({ kind: 'empty', unused: 0n });
 }
 

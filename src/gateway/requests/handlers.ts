@@ -18,7 +18,16 @@ import {
   transfer,
   weight,
 } from './cluster.ts';
-import { accept, actFor, client, connect, interrupt, logIn, open } from './connection.ts';
+import {
+  accept,
+  actFor,
+  actForToken,
+  client,
+  connect,
+  interrupt,
+  logIn,
+  open,
+} from './connection.ts';
 import { checkedDump, dump } from './dump.ts';
 import { exec, execSql } from './execute.ts';
 import { join } from './join.ts';
@@ -42,6 +51,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   newestEntry,
   client,
   actFor,
+  actForToken,
   logIn,
   open,
   prepare,

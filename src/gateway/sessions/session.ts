@@ -107,22 +107,22 @@ export class Session implements MemoryHolder {
   }
 
   /** The client is another server, and sends the requests of this user from now on. @throws DqliteError `alreadyOpen` */
-  actFor(user: string): void {
+  actFor(user: Identity): void {
     if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
-    this.#identity = this.shared.identify(user);
+    this.#identity = user;
   }
 
   /**
-   * The client is this user from now on. A client that may do everything stays who it is.
-   * @throws DqliteError `alreadyOpen`, `wrongLogin`, `tooManyLogins`
+   * The client is this user from now on. A client that may do everything stays who it is, unless it shows a token.
+   * @throws DqliteError `alreadyOpen`, `wrongLogin`, `wrongToken`, `tooManyLogins`
    */
   *logIn(login: Login): Steps {
     if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
     const { logIn } = this.shared;
-    if (this.#identity.rights === undefined) return;
+    if (this.#identity.rights === undefined && login.user !== '') return;
     if (logIn === undefined) throw DqliteError.of('wrongLogin');
     const checked = logIn(login, this.#output.client).then((identity) => {
-      this.#identity = identity;
+      this.#identity = identity ?? this.#identity;
     });
     yield* this.task.pause((waiter) => waitForPromise(checked, waiter), undefined);
   }

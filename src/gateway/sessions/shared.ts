@@ -6,6 +6,7 @@ import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
+import type { Grant } from '../ports/grant.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import type { LongWork } from '../ports/long-work.ts';
 import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
@@ -46,11 +47,14 @@ export interface SharedParts {
   readonly onAudit?: (event: AuditEvent) => void;
   /** The identity of a user for whom another server speaks. Without this function it may do everything. */
   readonly identify?: (user: string) => Identity;
+  /** The same for the holder of a token. Without this function it is refused. */
+  readonly identifyGrant?: (grant: Grant) => Identity;
   /**
-   * Checks a password. Rejects with `wrongLogin` or `tooManyLogins`. Without this function there are no users.
+   * Checks a password or a token. Rejects with `wrongLogin`, `wrongToken` or `tooManyLogins`. Undefined: this server asks for neither.
+   * Without this function there are no users.
    * @param client the address of the client
    */
-  readonly logIn?: (login: Login, client: string) => Promise<Identity>;
+  readonly logIn?: (login: Login, client: string) => Promise<Identity | undefined>;
 }
 
 /** This server as LEADER, CLUSTER and DESCRIBE show it. */
@@ -75,6 +79,7 @@ export class Shared {
   readonly onTableRebuilt: SharedParts['onTableRebuilt'];
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
+  readonly identifyGrant: SharedParts['identifyGrant'];
   readonly logIn: SharedParts['logIn'];
   /** Clients set it with WEIGHT and read it with DESCRIBE. A restart forgets it. */
   weight = 0n;
@@ -106,6 +111,7 @@ export class Shared {
     this.onTableRebuilt = parts.onTableRebuilt;
     this.onAudit = parts.onAudit;
     this.logIn = parts.logIn;
+    this.identifyGrant = parts.identifyGrant;
     this.identify = parts.identify ?? ((name) => ({ name, proof: 'server', rights: undefined }));
     this.leaderProof = new LeaderProof(consensus);
     this.followerReads = new FollowerReads({

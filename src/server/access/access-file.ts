@@ -1,7 +1,12 @@
 import { isMap, type Node } from 'yaml';
 import { UsageError } from '../../base/errors.ts';
 import { parseYaml, scalarText } from '../../base/yaml-file.ts';
-import { type DatabaseRight, noRights, type Rights } from '../../gateway/ports/access.ts';
+import {
+  type DatabaseRight,
+  noRights,
+  type Rights,
+  serverRights,
+} from '../../gateway/ports/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { type PasswordHash, parsePasswordHash } from './password-hash.ts';
 
@@ -17,7 +22,7 @@ export interface AccessEntry {
 export type AccessEntries = ReadonlyMap<string, AccessEntry>;
 
 const roles: { readonly [role: string]: Rights | undefined } = {
-  server: { ...noRights, known: true, changesCluster: true, speaksRaft: true },
+  server: serverRights,
   admin: { ...noRights, known: true, changesCluster: true, rightTo: () => 'write' },
 };
 

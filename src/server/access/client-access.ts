@@ -1,12 +1,22 @@
 import type { Socket } from 'node:net';
 import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
-import { type AuditEvent, anybody, type Identity, type Login } from '../../gateway/ports/access.ts';
+import {
+  type AuditEvent,
+  anybody,
+  type Identity,
+  type Login,
+  noRights,
+  type Rights,
+  serverRights,
+} from '../../gateway/ports/access.ts';
+import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
 import type { ClientOrigin } from '../clients/client-origin.ts';
 import { Audit } from '../observe/audit.ts';
 import { nodeClock } from '../process/node-clock.ts';
-import type { Access } from './access.ts';
+import type { Access, AccessParts } from './access.ts';
 import { Lockout } from './lockout.ts';
+import type { Tokens } from './tokens.ts';
 
 /** The application that has started this server in itself. */
 const application: Identity = { name: 'application', proof: 'same process', rights: undefined };
@@ -15,6 +25,8 @@ const application: Identity = { name: 'application', proof: 'same process', righ
 export interface AccessSettings {
   /** The access file, if there is one. */
   readonly access: string | undefined;
+  /** The files with the keys that sign tokens, if there are any. */
+  readonly jwtKeyFile?: readonly string[] | undefined;
   readonly maxWrongPasswords: number;
 }
 
@@ -24,15 +36,16 @@ export class ClientAccess {
   readonly lockout: Lockout;
   /** The access file. Undefined: everybody who is let in may do everything. */
   readonly #access: Access | undefined;
+  readonly #tokens: Tokens | undefined;
   /** Connections of other servers that stay on the main thread, with the names of their certificates. */
   readonly #servers = new Map<Socket, string>();
 
   /**
-   * Reads the access file, if there is one. The code for it is loaded only then.
-   * @throws UsageError when the file cannot be used
+   * Reads the access file and the keys for tokens, if there are any. The code for each is loaded only then.
+   * @throws UsageError when a file cannot be used
    */
   static async open(
-    { access: path, maxWrongPasswords }: AccessSettings,
+    { access: path, jwtKeyFile, maxWrongPasswords }: AccessSettings,
     logger: Logger,
   ): Promise<ClientAccess> {
     const audit = new Audit(logger);
@@ -40,14 +53,26 @@ export class ClientAccess {
       ...{ clock: nodeClock, maxWrongPasswords },
       onLocked: (client) => audit.record('locked out', { client }),
     });
-    if (path === undefined) return new ClientAccess(undefined, audit, lockout);
+    const parts = { audit, lockout, logger };
+    const tokens =
+      jwtKeyFile && (await (await import('./tokens.ts')).Tokens.open(jwtKeyFile, parts));
+    if (path === undefined) return new ClientAccess(undefined, tokens, parts);
     const { Access } = await import('./access.ts');
-    const access = await Access.open(path, { audit, lockout, logger });
-    return new ClientAccess(access, audit, lockout);
+    try {
+      return new ClientAccess(await Access.open(path, parts), tokens, parts);
+    } catch (error) {
+      tokens?.close();
+      throw error;
+    }
   }
 
-  private constructor(access: Access | undefined, audit: Audit, lockout: Lockout) {
+  private constructor(
+    access: Access | undefined,
+    tokens: Tokens | undefined,
+    { audit, lockout }: AccessParts,
+  ) {
     this.#access = access;
+    this.#tokens = tokens;
     this.audit = audit;
     this.lockout = lockout;
   }
@@ -57,6 +82,16 @@ export class ClientAccess {
     return this.#access !== undefined;
   }
 
+  /** There are keys for tokens. */
+  get takesTokens(): boolean {
+    return this.#tokens !== undefined;
+  }
+
+  /** Clients without a certificate can show who they are. */
+  get takesLogins(): boolean {
+    return this.isRestricted || this.takesTokens;
+  }
+
   /** Who has connected. Call it once for each connection. */
   identify({ address, tls, transport }: ClientOrigin): Identity {
     // It has the data directory and the key of this server, and could do everything in any case.
@@ -64,14 +99,24 @@ export class ClientAccess {
     const without = transport === 'unix' ? 'unix socket' : 'nothing';
     const proof = tls?.certificate === undefined ? without : 'certificate';
     const name = tls?.certificate?.name ?? anybody.name;
-    const identity = this.#access?.identify(name, proof) ?? { name, proof, rights: undefined };
+    const identity = this.#access?.identify(name, proof) ?? {
+      name,
+      proof,
+      rights: this.#rightsWithoutFile(tls),
+    };
     const isKnown = identity.rights?.known !== false;
     if (proof === 'certificate' && isKnown) this.lockout.letIn(address);
     // Without an access file and a certificate there is nothing to tell of a client.
-    if (identity.rights !== undefined || proof === 'certificate') {
+    if (this.isRestricted || proof === 'certificate') {
       this.audit.connected({ name, proof, client: address });
     }
     return identity;
+  }
+
+  /** With keys for tokens, data needs a credential. Without TLS the other servers have none, and cannot be told from clients. */
+  #rightsWithoutFile(tls: ClientOrigin['tls']): Rights | undefined {
+    if (!this.takesTokens || tls?.certificate !== undefined) return undefined;
+    return tls === undefined ? serverRights : noRights;
   }
 
   /** The names that may connect as servers of the cluster. Undefined: everybody with an accepted certificate may. */
@@ -100,8 +145,16 @@ export class ClientAccess {
   readonly identifyUser = (user: string): Identity =>
     this.#access?.identify(user, 'server') ?? { name: user, proof: 'server', rights: undefined };
 
-  /** Checks the name and the password of a user: see `SharedParts.logIn`. Without an access file there are no users. */
-  readonly logIn = async (login: Login, client: string): Promise<Identity> => {
+  /** The identity of the holder of a token, which another server has checked. */
+  readonly identifyGrant = (grant: Grant): Identity =>
+    new TokenIdentity(grant, () => !hasExpired(grant, Date.now()));
+
+  /** Checks a password or a token: see `SharedParts.logIn`. */
+  readonly logIn = async (login: Login, client: string): Promise<Identity | undefined> => {
+    if (login.user === '' && this.#tokens !== undefined) {
+      return this.#tokens.logIn(login.password, client);
+    }
+    if (!this.takesLogins) return undefined;
     const found = (await this.#access?.logIn({ ...login, client })) ?? 'wrong';
     if (typeof found !== 'string') return found;
     throw DqliteError.of(found === 'later' ? 'tooManyLogins' : 'wrongLogin');
@@ -111,12 +164,13 @@ export class ClientAccess {
   readonly onAudit = ({ details, event, ...who }: AuditEvent): void =>
     this.audit.record(event, { ...who, ...details });
 
-  /** Reads the access file again. */
+  /** Reads the access file and the keys again. */
   async reload(): Promise<void> {
-    await this.#access?.reload();
+    await Promise.all([this.#access?.reload(), this.#tokens?.reload()]);
   }
 
   close(): void {
     this.#access?.close();
+    this.#tokens?.close();
   }
 }

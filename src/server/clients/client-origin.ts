@@ -9,7 +9,7 @@ export interface ClientOrigin {
   readonly isLocal: boolean;
   /** `thread`: the program has started this server on a thread of its own. */
   readonly transport: 'tcp' | 'unix' | 'thread';
-  /** Undefined for a connection in plain text. */
+  /** Undefined for a connection in plain text, and for one with the certificate of --http-tls-cert. */
   readonly tls: TlsClient | undefined;
 }
 

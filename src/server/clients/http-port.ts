@@ -1,14 +1,23 @@
 import type { Socket } from 'node:net';
 import type { Audit } from '../observe/audit.ts';
-import type { ServerTls } from '../tls/server-tls.ts';
+import type { TlsClient } from '../tls/tls-acceptor.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
 import type { Accepted } from './listener.ts';
 import { spokenProtocol } from './spoken-protocol.ts';
 
+/** `TlsAcceptor` with the certificate of the cluster, or `HttpTls`, which knows nothing of the client. */
+interface Acceptor {
+  accept(
+    socket: Socket,
+    secured: (socket: Socket, client?: TlsClient) => void,
+    failed: (error: Error) => void,
+  ): Socket;
+}
+
 /** What the address of --http works with. */
 export interface HttpPortParts {
-  /** Undefined: this server has no certificate. */
-  readonly tls: ServerTls | undefined;
+  /** Undefined: there is no certificate for this address. */
+  readonly acceptor: Acceptor | undefined;
   readonly onHttp: (socket: Socket, origin: ClientOrigin) => Accepted;
   readonly audit: Pick<Audit, 'record'>;
 }
@@ -17,9 +26,9 @@ export interface HttpPortParts {
  * Serves a connection to the address of --http, which speaks HTTP and nothing else. A server with a certificate also speaks HTTPS
  * there: the first byte tells what the client wants.
  */
-export function acceptHttp(socket: Socket, { audit, onHttp, tls }: HttpPortParts): Accepted {
+export function acceptHttp(socket: Socket, { acceptor, audit, onHttp }: HttpPortParts): Accepted {
   const origin = originOf(socket);
-  if (tls === undefined) return onHttp(socket, origin);
+  if (acceptor === undefined) return onHttp(socket, origin);
   let connection: Accepted | undefined;
   // Clients often leave with a reset. `close` follows.
   socket.on('error', () => {});
@@ -30,7 +39,7 @@ export function acceptHttp(socket: Socket, { audit, onHttp, tls }: HttpPortParts
       connection = onHttp(socket, origin);
       return;
     }
-    const secure = tls.acceptor.accept(
+    const secure = acceptor.accept(
       socket,
       (_, client) => {
         connection = onHttp(secure, { ...origin, tls: client });

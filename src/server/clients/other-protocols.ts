@@ -11,7 +11,7 @@ import type { SpokenProtocol } from './spoken-protocol.ts';
 
 /** The parts that `OtherProtocols` works with. */
 export interface OtherProtocolsParts {
-  /** There is an access file: clients without a certificate may log in with a password. */
+  /** Clients without a certificate may log in with a password or a token. */
   readonly hasUsers: boolean;
   /** Undefined: this server has no certificate. */
   readonly tls: ServerTls | undefined;

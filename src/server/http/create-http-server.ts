@@ -1,6 +1,7 @@
 import { parseAddress } from '../../base/address.ts';
 import { HttpServer } from './http-server.ts';
 import { HttpLogin } from './login.ts';
+import { TrustedProxies } from './proxies.ts';
 import { routeTable, type ServerView } from './route-table.ts';
 
 /** What the HTTP server is made of. */
@@ -14,12 +15,15 @@ export interface HttpOptions {
 export function createHttpServer({ server, address }: HttpOptions): HttpServer {
   const { config, logger } = server;
   const endpoint = parseAddress(address);
+  const ownName = endpoint !== undefined && 'host' in endpoint ? [endpoint.host.toLowerCase()] : [];
+  const names = [...ownName, ...(config.httpHost ?? [])];
+  const hosts = config.databaseByHost ? names.flatMap((name) => [name, `*.${name}`]) : names;
   return new HttpServer({
-    routes: routeTable(server),
+    ...routeTable(server, address),
     maxBodyBytes: config.maxMessageSize,
     memory: server.gateway.shared.clientMemory,
-    ownName: endpoint !== undefined && 'host' in endpoint ? endpoint.host : undefined,
-    login: new HttpLogin(server.access),
+    site: { hosts, origins: config.httpOrigin ?? [] },
+    login: new HttpLogin(server.access, new TrustedProxies(config.trustedProxy)),
     logger,
   });
 }

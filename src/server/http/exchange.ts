@@ -5,6 +5,7 @@ import { inUtf8 } from './body/charset.ts';
 import { parseJson } from './body/json.ts';
 import { readBody } from './body/read-body.ts';
 import type { HeldMemory } from './held-memory.ts';
+import type { Sender } from './login.ts';
 import type { Names } from './route.ts';
 import { untilRead } from './sessions/until-read.ts';
 import { giveWay } from './time-slice.ts';
@@ -23,19 +24,22 @@ export class Exchange {
   readonly names: Names;
   /** Who the client is. */
   readonly identity: Identity;
+  /** Undefined: the route needs no login. */
+  readonly sender: Sender | undefined;
   /** Counts the body, what is made from it, and the answer. It is freed when the handler has ended. */
   readonly memory: HeldMemory;
   readonly #maxBodyBytes: number;
   #query: URLSearchParams | undefined;
 
   constructor(
-    parts: Pick<Exchange, 'identity' | 'memory' | 'names' | 'request' | 'response'>,
+    parts: Pick<Exchange, 'identity' | 'memory' | 'names' | 'request' | 'response' | 'sender'>,
     maxBodyBytes: number,
   ) {
     this.request = parts.request;
     this.response = parts.response;
     this.names = parts.names;
     this.identity = parts.identity;
+    this.sender = parts.sender;
     this.memory = parts.memory;
     this.#maxBodyBytes = maxBodyBytes;
   }

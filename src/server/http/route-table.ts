@@ -8,16 +8,21 @@ import { seldom } from '../observe/warnings.ts';
 import type { Config } from '../settings/config.ts';
 import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
-import { defaultDatabase, libsqlRoutes } from './libsql/libsql-routes.ts';
+import { databaseRoutes } from './database-routes.ts';
+import { dumpRoutes } from './dump-routes.ts';
+import type { HttpServerParts } from './http-server.ts';
+import { defaultDatabase, type LibsqlParts, libsqlRoutes } from './libsql/libsql-routes.ts';
+import { serverRoutes } from './libsql/server-routes.ts';
+import { webSocketRoutes } from './libsql/websocket/websocket-routes.ts';
 import { memberRoutes } from './member-routes.ts';
+import { namedDatabase } from './named-database.ts';
 import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
-import type { Route } from './route.ts';
 import type { Sessions } from './sessions/client-session.ts';
 import { findLeader } from './sessions/find-leader.ts';
 import { FollowerSessions } from './sessions/follower-sessions.ts';
 import { LeaderSessions } from './sessions/leader-sessions.ts';
-import { redirectedRoutes } from './witness-routes.ts';
+import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
 /** The parts of the server that handlers of routes work with. */
 export interface ServerView {
@@ -29,6 +34,7 @@ export interface ServerView {
   readonly logger: Logger;
   readonly operations: Operations;
   readonly invitations: Invitations;
+  readonly version: string;
 }
 
 /** How long HTTP clients wait for a leader. */
@@ -37,8 +43,12 @@ const LEADER_WAIT_MS = 15_000;
 /**
  * Everything that the server answers over HTTP. `Route` says what a row means, and how to add one. This module is loaded with
  * the first HTTP connection.
+ * @param address of this server
  */
-export function routeTable(server: ServerView): readonly Route[] {
+export function routeTable(
+  server: ServerView,
+  address: string,
+): Pick<HttpServerParts, 'routes' | 'upgrades'> {
   const { config, gateway } = server;
   const sessions: Sessions = {
     leader: new LeaderSessions({
@@ -48,28 +58,44 @@ export function routeTable(server: ServerView): readonly Route[] {
     follower: new FollowerSessions(gateway),
     maxStatementBytes: config.maxStatementSize,
   };
+  const onNameless = seldom(() =>
+    server.logger.warn(
+      { database: defaultDatabase },
+      'a client of libSQL names no database: its URL must end with a slash, like http://HOST:PORT/NAME/',
+    ),
+  );
+  const libsql: LibsqlParts = {
+    gateway,
+    dial: server.dial,
+    sessions,
+    databaseOf: ({ names, request }) => {
+      const named = namedDatabase(request, names, config.databaseByHost);
+      if (named === undefined) onNameless();
+      return named ?? defaultDatabase;
+    },
+    extendedCodes: config.extendedErrorCodes,
+    maxAnswerBytes: config.maxMessageSize,
+  };
   const forSql = [
-    ...plainRoutes({ sessions, maxAnswerBytes: config.maxMessageSize }),
-    ...libsqlRoutes({
-      gateway,
-      dial: server.dial,
+    ...plainRoutes({
       sessions,
-      onNameless: seldom(() =>
-        server.logger.warn(
-          { database: defaultDatabase },
-          'a client of libSQL names no database: its URL must end with a slash, like http://HOST:PORT/NAME/',
-        ),
-      ),
-      extendedCodes: config.extendedErrorCodes,
+      byHost: config.databaseByHost,
       maxAnswerBytes: config.maxMessageSize,
     }),
+    ...libsqlRoutes(libsql),
+    ...dumpRoutes(libsql),
+    ...databaseRoutes({ address, audit: server.access.audit, dial: server.dial, gateway }),
   ];
-  const witness = { gateway, httpOnMainPort: config.httpOnMainPort, waitMs: LEADER_WAIT_MS };
-  return [
+  const mayRedirect = config.httpOnMainPort && !config.databaseByHost;
+  const witness = { gateway, mayRedirect, waitMs: LEADER_WAIT_MS };
+  const routes = [
     ...operationsRoutes(server.operations),
     admissionRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes((identity) => findLeader(gateway, identity, server.dial)),
+    ...serverRoutes(server.version),
     ...(config.witness ? redirectedRoutes(forSql, witness) : forSql),
   ];
+  const upgrades = webSocketRoutes(libsql, server.logger);
+  return { routes, upgrades: config.witness ? refusedUpgrades(upgrades) : upgrades };
 }

@@ -19,6 +19,8 @@ export interface Route {
    * such a database is reached below `/db/NAME`.
    */
   readonly path: string;
+  /** A database may have the first part of the path as its name all the same: no URL of a database looks like this route. */
+  readonly leavesName?: boolean;
   /**
    * What the client has to be. `nothing`: anybody gets the answer, also from other machines and without TLS. So it must not
    * tell anything of the data. `login`: a user of databases. `admin`: somebody who may change the cluster.
@@ -27,17 +29,20 @@ export interface Route {
   readonly handle: (exchange: Exchange) => void | Promise<void>;
 }
 
+/** What `Router` needs of a route. */
+export type Place = Pick<Route, 'leavesName' | 'method' | 'path'>;
+
 /** A route that fits a path, and the texts of its parts that begin with a colon. */
-export interface Match {
-  readonly route: Route;
+export interface Match<R extends Place = Route> {
+  readonly route: R;
   readonly names: Names;
 }
 
 /** The texts in a path, by the names that the route gives them. */
 export type Names = { readonly [name: string]: string | undefined };
 
-interface Row {
-  readonly route: Route;
+interface Row<R> {
+  readonly route: R;
   readonly parts: readonly string[];
 }
 
@@ -46,19 +51,19 @@ const MAX_REMEMBERED = 1000;
 const MAX_REMEMBERED_LENGTH = 200;
 
 /** Finds the route for a request. */
-export class Router {
+export class Router<R extends Place = Route> {
   /** Rows by the number of parts of their path. */
-  readonly #rows = new Map<number, Row[]>();
+  readonly #rows = new Map<number, Row<R>[]>();
   /** The routes of recent requests, by method and path. Clients ask for few paths, many times. */
-  readonly #found = new Map<string, Match>();
+  readonly #found = new Map<string, Match<R>>();
   /** The first parts that no name of a database can have. */
   readonly #taken = new Set<string>();
 
-  constructor(routes: readonly Route[]) {
+  constructor(routes: readonly R[]) {
     for (const route of routes) {
       const parts = partsOf(route.path);
       const [first = ''] = parts;
-      if (!first.startsWith(':')) this.#taken.add(first);
+      if (!first.startsWith(':') && route.leavesName !== true) this.#taken.add(first);
       const rows = this.#rows.get(parts.length) ?? [];
       rows.push({ route, parts });
       this.#rows.set(parts.length, rows);
@@ -66,7 +71,7 @@ export class Router {
   }
 
   /** The route for a method and a path. Else the methods that the path has: none when there is no such path. */
-  find(method: string, path: string): Match | readonly Method[] {
+  find(method: string, path: string): Match<R> | readonly Method[] {
     const request = `${method} ${path}`;
     const known = this.#found.get(request);
     if (known !== undefined) return known;
@@ -78,7 +83,7 @@ export class Router {
     return found;
   }
 
-  #search(method: string, path: string): Match | readonly Method[] {
+  #search(method: string, path: string): Match<R> | readonly Method[] {
     const parts = partsOf(path);
     const wanted = method === 'HEAD' ? 'GET' : method;
     const others: Method[] = [];

@@ -4,18 +4,29 @@ import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
 import { isEncrypted } from './origin.ts';
 import type { Route } from './route.ts';
+import type { UpgradeRoute } from './upgrade.ts';
 
 /** What `redirectedRoutes` works with. */
 export interface WitnessParts {
   readonly gateway: Gateway;
-  /** The servers speak HTTP on the addresses that the cluster knows. */
-  readonly httpOnMainPort: boolean;
+  /** The servers speak HTTP on the addresses that the cluster knows, and the host of a URL does not name its database. */
+  readonly mayRedirect: boolean;
   /** How long clients wait for a leader. */
   readonly waitMs: number;
 }
 
 /** The pause before the leader is looked for again. */
 const PAUSE_MS = 50;
+
+const refusal = 'this server is a witness, and serves no clients';
+
+/** WebSockets on a witness: their clients follow no redirects. */
+export function refusedUpgrades(routes: readonly UpgradeRoute[]): UpgradeRoute[] {
+  const accept = (): never => {
+    throw new HttpError(421, 'WITNESS', refusal);
+  };
+  return routes.map((route) => ({ ...route, accept }));
+}
 
 /** The routes for SQL on a witness: they send the client to the leader. Requests and answers do not pass the small memory of a witness. */
 export function redirectedRoutes(routes: readonly Route[], parts: WitnessParts): Route[] {
@@ -24,14 +35,13 @@ export function redirectedRoutes(routes: readonly Route[], parts: WitnessParts):
 }
 
 async function redirect({ request, response }: Exchange, parts: WitnessParts): Promise<void> {
-  const refusal = 'this server is a witness, and serves no clients';
   // The client must be able to finish its request, or it may not read the answer.
   request.resume();
   const leader = await servingLeader(parts);
   if (leader === undefined)
     throw new HttpError(503, 'WITNESS', `${refusal}; no other server leads`);
   const message = `${refusal}; ${leader} leads`;
-  if (!parts.httpOnMainPort || leader.startsWith('@')) {
+  if (!parts.mayRedirect || leader.startsWith('@')) {
     throw new HttpError(421, 'WITNESS', message, { leader });
   }
   const scheme = isEncrypted(request.socket) ? 'https' : 'http';

@@ -7,6 +7,7 @@ const auditEvents = [
   'locked out',
   'client interrupted',
   'cluster changed',
+  'database changed',
   'access changed',
   'certificates changed',
   'server invited',

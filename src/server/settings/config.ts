@@ -160,6 +160,19 @@ function checkTogether(settings: Settings, problems: string[]): void {
   }
   const tlsProblem = problemOfTls(settings);
   if (tlsProblem !== undefined) problems.push(tlsProblem);
+  if ((settings.httpTlsCert === undefined) !== (settings.httpTlsKey === undefined)) {
+    problems.push('give --http-tls-cert and --http-tls-key together');
+  } else if (settings.httpTlsCert !== undefined && settings.http === undefined) {
+    problems.push('--http-tls-cert is for the address of --http: add one, like --http 0.0.0.0:443');
+  }
+  if (
+    settings.trustedProxy !== undefined &&
+    (settings.access ?? settings.jwtKeyFile) === undefined
+  ) {
+    problems.push(
+      '--trusted-proxy needs --access or --jwt-key-file: the clients of a proxy must log in',
+    );
+  }
   if (settings.join?.includes(settings.address)) {
     problems.push(
       `--join names this server's own address ${settings.address}: name another server`,

@@ -15,6 +15,7 @@ import {
   unsigned64,
 } from './setting-kinds.ts';
 import { optional, type Setting, setting } from './setting-row.ts';
+import { webSettings } from './web-settings.ts';
 
 const hour = 3_600_000;
 const gibibyte = 1024 ** 3;
@@ -87,6 +88,7 @@ export const settings = {
     note: 'The leader spreads the voters over the failure domains.',
   }),
   ...securitySettings,
+  ...webSettings,
   ...clusterSettings,
   snapshotThreshold: setting({
     kind: integer('N', 1, 1_000_000_000),

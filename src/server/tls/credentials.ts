@@ -16,28 +16,43 @@ export interface TlsCredentials {
  * @throws UsageError that names the file and the mistake
  */
 export async function readCredentials(files: TlsFiles): Promise<TlsCredentials> {
-  const [cert, key, ...ca] = await Promise.all([files.cert, files.key, ...files.ca].map(textOf));
-  const credentials = { cert: cert ?? '', key: key ?? '', ca: ca.join('\n') };
-  const [own, ...intermediate] = certificatesIn(credentials.cert, files.cert);
-  const authorities = certificatesIn(credentials.ca, files.ca.join(', '));
-  if (own?.checkPrivateKey(parsedKey(credentials.key, files.key)) !== true) {
-    throw new UsageError(`${files.key} is not the key of the certificate in ${files.cert}`);
-  }
-  if (!isSignedBy([own, ...intermediate], authorities)) {
+  const { cert, key } = await readKeyPair(
+    files,
+    'make a new one, for example with `dqlited cert renew`',
+  );
+  const ca = (await Promise.all(files.ca.map(textOf))).join('\n');
+  if (!isSignedBy(certificatesIn(cert, files.cert), certificatesIn(ca, files.ca.join(', ')))) {
     throw new UsageError(
       `the certificate in ${files.cert} is signed by no CA in ${files.ca.join(', ')}: the other servers would refuse it`,
     );
   }
+  return { cert, key, ca };
+}
+
+/** A certificate with those behind it, and its key: the paths of their files, or the contents. */
+export type KeyPair = Pick<TlsCredentials, 'cert' | 'key'>;
+
+/**
+ * Reads a certificate and its key, and checks that they belong together.
+ * @param whenExpired the advice for a certificate that has expired
+ * @throws UsageError that names the file and the mistake
+ */
+export async function readKeyPair(files: KeyPair, whenExpired: string): Promise<KeyPair> {
+  const [cert, key] = await Promise.all([textOf(files.cert), textOf(files.key)]);
+  const [own] = certificatesIn(cert, files.cert);
+  if (own?.checkPrivateKey(parsedKey(key, files.key)) !== true) {
+    throw new UsageError(`${files.key} is not the key of the certificate in ${files.cert}`);
+  }
   if (Date.parse(own.validTo) < Date.now()) {
     throw new UsageError(
-      `the certificate in ${files.cert} has expired on ${own.validTo}: make a new one, for example with \`dqlited cert renew\``,
+      `the certificate in ${files.cert} has expired on ${own.validTo}: ${whenExpired}`,
     );
   }
-  return credentials;
+  return { cert, key };
 }
 
 /** The own certificate of a set, which comes first in its file. */
-export function ownCertificate({ cert }: TlsCredentials): X509Certificate {
+export function ownCertificate({ cert }: KeyPair): X509Certificate {
   return new X509Certificate(cert);
 }
 

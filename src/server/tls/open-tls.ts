@@ -1,6 +1,8 @@
 import type { Logger } from '../../base/logger.ts';
+import type { Settings } from '../settings/options.ts';
 import type { TlsSettings } from '../settings/tls-files.ts';
 import { tlsFilesOf } from '../settings/tls-files.ts';
+import type { HttpTls } from './http-tls.ts';
 import type { ServerTls, ServerTlsOptions } from './server-tls.ts';
 
 /**
@@ -17,4 +19,15 @@ export async function openTls(
   if (files === undefined) return undefined;
   const { ServerTls } = await import('./server-tls.ts');
   return ServerTls.open({ files, required: settings.tls !== 'optional', audit, logger });
+}
+
+/** The same for the certificate of --http. */
+export async function openHttpTls(
+  { httpTlsCert: cert, httpTlsKey: key }: Pick<Settings, 'httpTlsCert' | 'httpTlsKey'>,
+  audit: ServerTlsOptions['audit'],
+  logger: Logger,
+): Promise<HttpTls | undefined> {
+  if (cert === undefined || key === undefined) return undefined;
+  const { HttpTls } = await import('./http-tls.ts');
+  return HttpTls.open({ files: { cert, key }, audit, logger });
 }

@@ -83,17 +83,7 @@ export class TlsAcceptor {
       rejectUnauthorized: false,
       ALPNProtocols: [peerProtocol, 'http/1.1'],
     });
-    const timer = setTimeout(() => {
-      secure.destroy(new Error('the client did not complete the TLS handshake'));
-    }, HANDSHAKE_TIMEOUT_MS).unref();
-    secure.once('close', () => clearTimeout(timer));
-    secure.once('error', failed);
-    secure.once('secure', () => {
-      clearTimeout(timer);
-      secure.off('error', failed);
-      secured(secure, this.#identify(secure));
-    });
-    return secure;
+    return shakeHands(secure, () => secured(secure, this.#identify(secure)), failed);
   }
 
   #identify(socket: TLSSocket): TlsClient {
@@ -114,6 +104,25 @@ export class TlsAcceptor {
       problem: undefined,
     };
   }
+}
+
+/** Waits for the handshake of an accepted connection. Calls one of the functions, unless the client leaves before. */
+export function shakeHands(
+  secure: TLSSocket,
+  secured: () => void,
+  failed: (error: Error) => void,
+): TLSSocket {
+  const timer = setTimeout(() => {
+    secure.destroy(new Error('the client did not complete the TLS handshake'));
+  }, HANDSHAKE_TIMEOUT_MS).unref();
+  secure.once('close', () => clearTimeout(timer));
+  secure.once('error', failed);
+  secure.once('secure', () => {
+    clearTimeout(timer);
+    secure.off('error', failed);
+    secured();
+  });
+  return secure;
 }
 
 function contextOf(credentials: TlsCredentials): SecureContext {

@@ -1,14 +1,14 @@
-import type { ServerResponse } from 'node:http';
+import type { Writable } from 'node:stream';
 import { onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { type AnswerSize, answerTooLarge } from '../sessions/answer-size.ts';
-import { runBound } from '../sessions/bound-statement.ts';
 import type { ClientSession } from '../sessions/client-session.ts';
 import { mayWrite } from '../sessions/statement-effects.ts';
 import { toldError } from '../sessions/told-error.ts';
 import { untilRead } from '../sessions/until-read.ts';
 import type { Rows, RowsReader } from '../sessions/wire-session.ts';
 import { giveWay } from '../time-slice.ts';
+import { runStatement } from './arguments.ts';
 import { runBatch, type Step, type StepRunner } from './batch.ts';
 import { columnsText, countsText, rowText } from './result.ts';
 import type { Statement } from './statement.ts';
@@ -18,7 +18,8 @@ const HELD_BYTES = 64 * 1024;
 
 /** How a cursor answers. */
 export interface CursorOptions {
-  readonly baton: string;
+  /** Over HTTP: the line with the baton of the stream. A WebSocket has none. */
+  readonly firstLine: (() => string) | undefined;
   /** See `toldError`. */
   readonly extendedCodes: boolean;
   /** So many bytes may wait in memory for a client that goes on with its stream before it has read them. */
@@ -31,11 +32,9 @@ export interface CursorOptions {
  * after some rows and go on with its stream. The batch then runs to its end without its reads.
  */
 export class CursorLines implements StepRunner {
-  readonly #response: ServerResponse;
+  readonly #response: Writable;
   readonly #session: ClientSession;
   readonly #options: CursorOptions;
-  /** The first line, which names the baton of the stream. */
-  readonly #head: string;
   /** Lines, and pieces of long ones. */
   #pieces: string[] = [];
   /** How many pieces there were when each step began. */
@@ -49,17 +48,17 @@ export class CursorLines implements StepRunner {
   #sql = '';
   #hadTransaction = false;
 
-  constructor(response: ServerResponse, session: ClientSession, options: CursorOptions) {
+  constructor(response: Writable, session: ClientSession, options: CursorOptions) {
     this.#response = response;
     this.#session = session;
     this.#options = options;
-    this.#head = JSON.stringify({ baton: options.baton, base_url: null });
   }
 
   /** Runs the batch. Call `end` afterwards. */
   async runAll(steps: readonly Step[]): Promise<void> {
     const leave = (): void => this.#clientHasLeft();
     this.#response.once('close', leave);
+    if (this.#response.destroyed) leave();
     try {
       await runBatch(this.#session, steps, this);
     } catch (error) {
@@ -97,7 +96,7 @@ export class CursorLines implements StepRunner {
         return this.#forgetFrom(start);
       },
     };
-    const ran = await runBound(this.#session, statement, reader);
+    const ran = await runStatement(this.#session, statement, reader);
     this.#add(`{"type":"step_end",${countsText(ran)}}`);
   }
 
@@ -124,7 +123,7 @@ export class CursorLines implements StepRunner {
   #clientHasLeft(): void {
     this.#isDropped = true;
     // Without the baton nobody can go on with the stream.
-    if (!this.#isSent) this.#session.abort();
+    if (!this.#isSent && this.#options.firstLine !== undefined) this.#session.abort();
     else if (onlyReads(this.#sql)) this.#session.stopRead();
   }
 
@@ -169,7 +168,7 @@ export class CursorLines implements StepRunner {
 
   /** False: the client reads too slowly, and `drain` follows. */
   #send(): boolean {
-    const text = (this.#isSent ? '' : `${this.#head}\n`) + this.#pieces.join('');
+    const text = (this.#isSent ? '' : (this.#options.firstLine?.() ?? '')) + this.#pieces.join('');
     if (text === '') return true;
     this.#pieces = [];
     this.#heldBytes = 0;

@@ -1,19 +1,24 @@
 import type { Dial } from '../../../../packages/client/src/socket.ts';
+import { onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined } from '../../../formats/long-text.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
 import { parseJson } from '../body/json.ts';
 import type { Exchange } from '../exchange.ts';
-import type { Route } from '../route.ts';
+import { HttpError } from '../http-error.ts';
+import { openingFor } from '../named-database.ts';
+import { failureOf } from '../plain/failure.ts';
+import type { Place, Route } from '../route.ts';
 import { acceptedBy, tellSeen } from '../sessions/accepted-age.ts';
 import { AnswerSize } from '../sessions/answer-size.ts';
 import type { Sessions } from '../sessions/client-session.ts';
 import type { Opening } from '../sessions/idle-sessions.ts';
+import { toldError } from '../sessions/told-error.ts';
 import { whileConnected } from '../sessions/while-connected.ts';
 import { inSlices } from '../time-slice.ts';
 import { stepsFrom } from './batch.ts';
 import { CursorLines } from './cursor.ts';
 import { type Fields, fieldsOf, listOf } from './input.ts';
-import { runPipeline, type Stream } from './pipeline.ts';
+import { actionOf, runPipeline, type Stream } from './pipeline.ts';
 import { ownerOf, passOn } from './stream-owner.ts';
 import { closeStream, Streams } from './streams.ts';
 
@@ -31,14 +36,14 @@ export interface LibsqlParts {
   readonly sessions: Sessions;
   /** Clients get extended codes: SQLITE_CONSTRAINT_UNIQUE instead of SQLITE_CONSTRAINT. */
   readonly extendedCodes: boolean;
-  /** A URL names no database. */
-  readonly onNameless: () => void;
+  /** The database of a request. @throws HttpError */
+  readonly databaseOf: (request: Pick<Exchange, 'names' | 'request'>) => string;
   /** The longest answer. */
   readonly maxAnswerBytes: number;
 }
 
 /**
- * libSQL's protocol, "Hrana over HTTP", in versions 2 and 3 with JSON: docs/HRANA_3_SPEC.md in github.com/tursodatabase/libsql. The
+ * libSQL's protocol, "Hrana over HTTP", in versions 1 to 3 with JSON: docs/HRANA_3_SPEC.md in github.com/tursodatabase/libsql. The
  * URL of a database is `/NAME`, or `/db/NAME`, which works for every name.
  */
 export function libsqlRoutes(parts: LibsqlParts): readonly Route[] {
@@ -47,17 +52,38 @@ export function libsqlRoutes(parts: LibsqlParts): readonly Route[] {
   const pipeline = (exchange: Exchange): Promise<void> => answerPipeline(exchange, streams, parts);
   const cursor = (exchange: Exchange): Promise<void> => answerCursor(exchange, streams, parts);
   const spoken = (exchange: Exchange): void => exchange.send('', 'text/plain');
-  return ['', '/db/:database', '/:database'].flatMap((base): Route[] => [
-    { method: 'GET', path: `${base}/v2`, needs: 'login', handle: spoken },
-    { method: 'GET', path: `${base}/v3`, needs: 'login', handle: spoken },
-    { method: 'POST', path: `${base}/v2/pipeline`, needs: 'login', handle: pipeline },
-    { method: 'POST', path: `${base}/v3/pipeline`, needs: 'login', handle: pipeline },
-    { method: 'POST', path: `${base}/v3/cursor`, needs: 'login', handle: cursor },
+  const once = (type: 'execute' | 'batch'): Route => ({
+    method: 'POST',
+    path: `/v1/${type}`,
+    leavesName: true,
+    needs: 'login',
+    handle: (exchange) => answerOnce(exchange, type, streams, parts),
+  });
+  return belowDatabases([
+    { method: 'GET', path: '/v1', leavesName: true, needs: 'login', handle: spoken },
+    { method: 'GET', path: '/v2', needs: 'login', handle: spoken },
+    { method: 'GET', path: '/v3', needs: 'login', handle: spoken },
+    once('execute'),
+    once('batch'),
+    { method: 'POST', path: '/v2/pipeline', needs: 'login', handle: pipeline },
+    { method: 'POST', path: '/v3/pipeline', needs: 'login', handle: pipeline },
+    { method: 'POST', path: '/v3/cursor', needs: 'login', handle: cursor },
   ]);
 }
 
+/** The routes as they are, and below both URLs of each database. */
+export function belowDatabases<R extends Place>(routes: readonly R[]): R[] {
+  return ['', '/db/:database', '/:database'].flatMap((base) =>
+    routes.map((route) => ({ ...route, path: base + route.path })),
+  );
+}
+
 /** The body of a request. Undefined: its stream is on another server, which has answered. */
-async function ownBody(exchange: Exchange, parts: LibsqlParts): Promise<Fields | undefined> {
+async function ownBody(
+  exchange: Exchange,
+  { database }: Opening,
+  parts: LibsqlParts,
+): Promise<Fields | undefined> {
   const bytes = await exchange.body();
   const body = fieldsOf(await parseJson(bytes, exchange.memory), 'the body');
   const owner = ownerOf(body.baton, parts.gateway);
@@ -65,8 +91,37 @@ async function ownBody(exchange: Exchange, parts: LibsqlParts): Promise<Fields |
     exchange.memory.free(bytes.length);
     return body;
   }
-  await passOn(exchange, bytes, owner, parts.dial);
+  await passOn(exchange, { body: bytes, database, address: owner }, parts.dial);
   return undefined;
+}
+
+/** Version 1: one request on a stream of its own. */
+async function answerOnce(
+  exchange: Exchange,
+  type: string,
+  streams: Streams,
+  parts: LibsqlParts,
+): Promise<void> {
+  const { memory } = exchange;
+  const opening = openingOf(exchange, parts);
+  const body = fieldsOf(await parseJson(await exchange.body(), memory), 'the body');
+  const stream = streams.take(opening, null);
+  const { session } = stream;
+  try {
+    session.beginRequest(acceptedBy(exchange));
+    const size = new AnswerSize(parts.maxAnswerBytes, memory);
+    const options = { size, memory, extendedCodes: parts.extendedCodes };
+    const action = await inSlices(actionOf({ ...body, type }, stream, options));
+    const text = await whileConnected(exchange, session, async () => action());
+    tellSeen(exchange.response, session);
+    closeStream(stream);
+    await exchange.sendText(text, 'application/json');
+  } catch (error) {
+    closeStream(stream);
+    if (error instanceof HttpError) throw error;
+    const { code, message, ...details } = toldError(error, parts.extendedCodes);
+    throw new HttpError(failureOf(error).status, code, message, details);
+  }
 }
 
 async function answerPipeline(
@@ -74,9 +129,9 @@ async function answerPipeline(
   streams: Streams,
   parts: LibsqlParts,
 ): Promise<void> {
-  const { extendedCodes, maxAnswerBytes, onNameless } = parts;
-  const opening = openingOf(exchange, onNameless);
-  const body = await ownBody(exchange, parts);
+  const { extendedCodes, maxAnswerBytes } = parts;
+  const opening = openingOf(exchange, parts);
+  const body = await ownBody(exchange, opening, parts);
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
   const accepted = acceptedBy(exchange);
@@ -89,7 +144,7 @@ async function answerPipeline(
   const results = await whileConnected(exchange, stream.session, () =>
     runPipeline(stream, requests, { size, memory, extendedCodes }),
   ).catch(closing(stream));
-  const baton = JSON.stringify(streams.keep(opening, stream));
+  const baton = JSON.stringify(streams.keep(stream));
   tellSeen(exchange.response, stream.session);
   const head = `{"baton":${baton},"base_url":null,"results":[`;
   return exchange.sendText(enclosed(head, joined(results, ','), ']}'), 'application/json');
@@ -100,10 +155,10 @@ async function answerCursor(
   streams: Streams,
   parts: LibsqlParts,
 ): Promise<void> {
-  const { extendedCodes, maxAnswerBytes, onNameless } = parts;
+  const { extendedCodes, maxAnswerBytes } = parts;
   const { memory, response } = exchange;
-  const opening = openingOf(exchange, onNameless);
-  const body = await ownBody(exchange, parts);
+  const opening = openingOf(exchange, parts);
+  const body = await ownBody(exchange, opening, parts);
   if (body === undefined) return;
   const { baton: given, batch } = body;
   const accepted = acceptedBy(exchange);
@@ -112,13 +167,28 @@ async function answerCursor(
   const { session } = stream;
   const steps = await inSlices(stepsFrom(batch, stream.texts, memory)).catch(closing(stream));
   session.beginRequest(accepted);
-  const baton = streams.newBaton();
+  const id = streams.newId();
+  const isRead = steps.every(({ statement }) => onlyReads(statement.sql));
+  // A long answer names the baton before the batch has ended. Only reads are sure to leave the state of the stream as it is.
+  let baton = isRead ? streams.batonOf(stream, id) : id;
+  const firstLine = (): string => `{"baton":"${baton}","base_url":null}\n`;
   response.setHeader('content-type', 'application/json');
   const size = new AnswerSize(maxAnswerBytes, memory);
-  const lines = new CursorLines(response, session, { baton, extendedCodes, maxAnswerBytes, size });
+  const lines = new CursorLines(response, session, {
+    firstLine,
+    extendedCodes,
+    maxAnswerBytes,
+    size,
+  });
   memory.onEviction = () => response.destroy();
-  const running = lines.runAll(steps).finally(() => streams.keep(opening, stream, baton));
-  streams.lend(baton, { opening, hurry: () => lines.hurry(), ended: running.catch(() => {}) });
+  const running = lines.runAll(steps).finally(() => {
+    baton = streams.keep(stream, id, response.headersSent ? baton : undefined) ?? id;
+  });
+  streams.lend(id, {
+    opening: session.opening,
+    hurry: () => lines.hurry(),
+    ended: running.catch(() => {}),
+  });
   await running;
   tellSeen(response, session);
   lines.end();
@@ -132,7 +202,7 @@ function closing(stream: Stream): (error: unknown) => never {
   };
 }
 
-function openingOf({ identity, names }: Exchange, onNameless: () => void): Opening {
-  if (names.database === undefined) onNameless();
-  return { database: names.database ?? defaultDatabase, identity };
+/** @throws HttpError */
+export function openingOf(exchange: Exchange, { databaseOf }: LibsqlParts): Opening {
+  return openingFor(exchange.identity, databaseOf(exchange));
 }

@@ -3,13 +3,14 @@ import { shown, sqlText } from '../body/values.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
 import type { AnswerSize } from '../sessions/answer-size.ts';
-import { memoryOf, runBound } from '../sessions/bound-statement.ts';
+import { memoryOf } from '../sessions/bound-statement.ts';
 import type { ClientSession } from '../sessions/client-session.ts';
 import { TransactionLost } from '../sessions/outcomes.ts';
 import { runScript } from '../sessions/run-script.ts';
 import { runSteps } from '../sessions/run-steps.ts';
 import { toldError } from '../sessions/told-error.ts';
 import { inSlices, type Work } from '../time-slice.ts';
+import { runStatement } from './arguments.ts';
 import { runBatch, type StepRunner, stepsFrom } from './batch.ts';
 import { type Fields, fieldsOf, textOf } from './input.ts';
 import { ResultText } from './result.ts';
@@ -71,10 +72,10 @@ export async function runPipeline(
 }
 
 /** Carries out one request, and returns the response as JSON. It may run again on the next leader. */
-type Action = () => Promise<Text> | Text;
+export type Action = () => Promise<Text> | Text;
 
 /** Reads a request. The stored texts change here and only once, so an action that runs again has the SQL that it had. */
-function* actionOf(input: unknown, stream: Stream, options: PipelineOptions): Work<Action> {
+export function* actionOf(input: unknown, stream: Stream, options: PipelineOptions): Work<Action> {
   try {
     if (stream.closed) throw malformed('the stream is closed');
     return yield* validActionOf(fieldsOf(input, 'a request'), stream, options);
@@ -143,7 +144,7 @@ async function resultOf(
 ): Promise<Text> {
   size.begin(statement.sql);
   const result = new ResultText(size, statement.wantsRows);
-  return result.end(await runBound(session, statement, result));
+  return result.end(await runStatement(session, statement, result));
 }
 
 function errorText(error: unknown, { extendedCodes, size }: PipelineOptions): string {

@@ -44,6 +44,11 @@ export class StoredTexts {
     this.#memory.free(memoryOf(id, sql));
   }
 
+  /** The texts by their ids. */
+  get all(): ReadonlyMap<unknown, string> {
+    return this.#texts;
+  }
+
   /** Call it when the stream ends. */
   clear(): void {
     this.#texts.clear();

@@ -1,19 +1,32 @@
 import { randomBytes } from 'node:crypto';
 import type { ServerId } from '../../../base/ids.ts';
+import { clientKey } from '../../../gateway/ports/access.ts';
 import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
 import { HttpError } from '../http-error.ts';
 import { ClientSession, type Sessions } from '../sessions/client-session.ts';
 import type { Opening } from '../sessions/idle-sessions.ts';
+import { packContent, partsOfBaton, unpackContent } from './baton.ts';
 import type { Stream } from './pipeline.ts';
 import { StoredTexts } from './stored-texts.ts';
 
-/** A stream without requests is closed after this time. Its client may be gone: HTTP does not tell. */
+/** A stream without requests gives up its session after this time. Its client may be gone: HTTP does not tell. */
 const SILENCE_MS = 10_000;
+const CHECK_MS = 500;
+
+/** So many streams keep a session although their batons could replace it. Behind a load balancer most of them go on elsewhere. */
+const MAX_SPARE = 256;
+/** So many batons are remembered as used, and so many contents that their batons lack. */
+const MAX_REMEMBERED = 2000;
 
 interface Waiting {
   readonly stream: Stream;
+  readonly since: number;
+}
+
+/** A stream without a session. */
+interface Resting {
   readonly opening: Opening;
-  readonly timer: NodeJS.Timeout;
+  readonly content: string;
 }
 
 /** A cursor that is sending its rows. Its client knows the next baton already. */
@@ -27,14 +40,21 @@ export interface OpenCursor {
 
 /**
  * The streams of libSQL's clients. Between two requests a stream waits under a *baton*: a secret name, which the answer tells, and
- * which the next request must bring.
+ * which the next request must bring. A stream without a transaction or temporary tables outlives its session: see `baton.ts`.
  */
 export class Streams {
   readonly #sessions: Sessions;
   readonly #serverId: ServerId;
   readonly #memory: ClientMemory;
-  readonly #waiting = new Map<unknown, Waiting>();
-  readonly #cursors = new Map<unknown, OpenCursor>();
+  /** All by the ids of their batons, the oldest first. */
+  readonly #waiting = new Map<string, Waiting>();
+  readonly #cursors = new Map<string, OpenCursor>();
+  /** The waiting streams whose batons have a content. */
+  readonly #spare = new Set<string>();
+  /** Streams whose batons were given before the content was known, or had no room for the stored texts. */
+  readonly #resting = new Map<string, Resting>();
+  readonly #used = new Set<string>();
+  #timer: NodeJS.Timeout | undefined;
 
   constructor(sessions: Sessions, serverId: ServerId, memory: ClientMemory) {
     this.#memory = memory;
@@ -42,52 +62,114 @@ export class Streams {
     this.#serverId = serverId;
   }
 
-  /** A cursor has the stream that will wait under this baton. */
-  lend(baton: string, cursor: OpenCursor): void {
-    this.#cursors.set(baton, cursor);
-    void cursor.ended.then(() => this.#cursors.delete(baton));
+  /** A cursor has the stream that will wait under this id. */
+  lend(id: string, cursor: OpenCursor): void {
+    this.#cursors.set(id, cursor);
+    void cursor.ended.then(() => this.#cursors.delete(id));
   }
 
   /** Call it before `take`. Resolves when the cursor that has the stream of this baton has ended. Undefined: there is none. */
   untilReturned(opening: Opening, baton: unknown): Promise<void> | undefined {
-    const cursor = this.#cursors.get(baton);
+    const cursor = this.#cursors.size === 0 ? undefined : this.#cursors.get(partsOfBaton(baton).id);
     if (cursor === undefined || !isSame(cursor.opening, opening)) return undefined;
     cursor.hurry();
     return cursor.ended;
   }
 
-  /** The stream that waits under this baton, or a new one for null. @throws HttpError */
+  /** The stream of this baton, or a new one for null. @throws HttpError */
   take(opening: Opening, baton: unknown): Stream {
-    if (baton === null || baton === undefined) {
-      const session = new ClientSession(this.#sessions, opening);
-      return { session, texts: new StoredTexts(this.#memory), closed: false };
-    }
-    const waiting = this.#waiting.get(baton);
-    if (waiting === undefined || !isSame(waiting.opening, opening)) throw expired();
-    this.#waiting.delete(baton);
-    clearTimeout(waiting.timer);
-    return waiting.stream;
+    if (baton === null || baton === undefined) return this.#open(opening);
+    const { content, id } = partsOfBaton(baton);
+    const waiting = this.#waiting.get(id)?.stream;
+    const resting = this.#resting.get(id);
+    const owner = waiting?.session.opening ?? resting?.opening ?? opening;
+    if (this.#used.has(id) || !isSame(owner, opening)) throw expired();
+    const stream = waiting ?? this.#revive(owner, resting?.content ?? content);
+    this.#waiting.delete(id);
+    this.#spare.delete(id);
+    this.#resting.delete(id);
+    if (content !== undefined) forgetOldest(this.#used.add(id));
+    return stream;
   }
 
-  /** Keeps a stream for the next request, which must bring the baton. Returns it; null when the stream is closed. */
-  keep(opening: Opening, stream: Stream, given?: string): string | null {
+  /**
+   * Keeps a stream for the next request, which must bring the baton. Returns it; null when the stream is closed.
+   * @param given the baton, if the client has it already
+   */
+  keep(stream: Stream, id = this.newId(), given?: string): string | null {
     if (stream.closed || stream.session.lost) {
       closeStream(stream);
       return null;
     }
-    const baton = given ?? this.newBaton();
-    const timer = setTimeout(() => {
-      this.#waiting.delete(baton);
-      closeStream(stream);
-    }, SILENCE_MS).unref();
-    this.#waiting.set(baton, { stream, opening, timer });
+    const baton = given ?? this.batonOf(stream, id);
+    this.#waiting.set(id, { stream, since: performance.now() });
+    if (baton !== id) this.#spare.add(id);
+    const [oldest = ''] = this.#spare;
+    if (this.#spare.size > MAX_SPARE) this.#release(oldest);
+    this.#timer ??= setInterval(() => this.#releaseSilent(), CHECK_MS).unref();
     return baton;
   }
 
   /** A name that nobody can guess, and that tells which server has the stream: see `ownerOf`. */
-  newBaton(): string {
+  newId(): string {
     return `${this.#serverId}.${randomBytes(18).toString('base64url')}`;
   }
+
+  /** The baton for the stream as it is now. */
+  batonOf({ session, texts }: Stream, id: string): string {
+    const state = session.portableState;
+    const content = state && packContent(session.opening, { state, texts: texts.all });
+    return content === undefined ? id : `${id}.${content}`;
+  }
+
+  #open(opening: Opening): Stream {
+    const session = new ClientSession(this.#sessions, opening);
+    return { session, texts: new StoredTexts(this.#memory), closed: false };
+  }
+
+  #revive(opening: Opening, packed: string | undefined): Stream {
+    const content = packed === undefined ? undefined : unpackContent(opening, packed);
+    if (content === undefined) throw expired();
+    const stream = this.#open(opening);
+    try {
+      stream.session.startAgain(content.state);
+      for (const [id, sql] of content.texts) stream.texts.set(id, sql);
+      return stream;
+    } catch (error) {
+      closeStream(stream);
+      throw error;
+    }
+  }
+
+  /** Closes the session of a waiting stream. */
+  #release(id: string): void {
+    const { stream } = this.#waiting.get(id) as Waiting;
+    const { opening, portableState: state } = stream.session;
+    this.#waiting.delete(id);
+    if (!this.#spare.delete(id) && state !== undefined) {
+      const content =
+        packContent(opening, { state, texts: stream.texts.all }) ??
+        packContent(opening, { state, texts: [] });
+      if (content !== undefined) forgetOldest(this.#resting.set(id, { opening, content }));
+    }
+    closeStream(stream);
+  }
+
+  #releaseSilent(): void {
+    const limit = performance.now() - SILENCE_MS;
+    for (const [id, { since, stream }] of this.#waiting) {
+      const hasNoRights = stream.session.opening.identity.rights?.known === false;
+      if (since < limit || hasNoRights) this.#release(id);
+    }
+    if (this.#waiting.size > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+}
+
+function forgetOldest(remembered: Set<string> | Map<string, unknown>): void {
+  const [oldest = ''] = remembered.keys();
+  if (remembered.size > MAX_REMEMBERED) remembered.delete(oldest);
 }
 
 /** Rolls back the transaction of a stream, and frees its memory. */
@@ -104,8 +186,7 @@ export function expired(): HttpError {
 
 /** A baton is of use only to the client that has got it. Another server may bring it for that client: see `passOn`. */
 function isSame(one: Opening, { database, identity }: Opening): boolean {
-  const { name, proof } = one.identity;
-  const isClient = name === identity.name && proof === identity.proof;
+  const isClient = clientKey(one.identity) === clientKey(identity);
   const isServer = identity.rights === undefined || identity.rights.speaksRaft;
   return (isClient || isServer) && one.database === database;
 }

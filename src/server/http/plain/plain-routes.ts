@@ -1,4 +1,6 @@
 import type { Exchange } from '../exchange.ts';
+import { malformed } from '../http-error.ts';
+import { namedDatabase, openingFor } from '../named-database.ts';
 import type { Route } from '../route.ts';
 import { acceptedBy, tellSeen } from '../sessions/accepted-age.ts';
 import { AnswerSize } from '../sessions/answer-size.ts';
@@ -13,6 +15,8 @@ import { statementsFrom } from './statements.ts';
 /** What the routes for SQL work with. */
 export interface PlainParts {
   readonly sessions: Sessions;
+  /** The value of --database-by-host. */
+  readonly byHost: boolean;
   /** The longest answer to several statements. */
   readonly maxAnswerBytes: number;
 }
@@ -20,16 +24,19 @@ export interface PlainParts {
 /** SQL for scripts: the body of a request has the statements, and the answer has their rows. */
 export function plainRoutes(parts: PlainParts): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => answerSql(exchange, parts);
-  return ['/db/:database', '/:database'].map(
+  return ['/', '/db/:database', '/:database'].map(
     (path): Route => ({ method: 'POST', path, needs: 'login', handle }),
   );
 }
 
 async function answerSql(exchange: Exchange, parts: PlainParts): Promise<void> {
   const { identity, names, response } = exchange;
+  const database = namedDatabase(exchange.request, names, parts.byHost);
+  if (database === undefined)
+    throw malformed('name a database: in the path, like /app, or in the header x-namespace');
+  const opening = openingFor(identity, database);
   const format = formatOf(exchange);
   const statements = await statementsFrom(exchange, parts.sessions.maxStatementBytes);
-  const opening = { database: names.database ?? '', identity };
   const accepted = acceptedBy(exchange);
   const session = new ClientSession(parts.sessions, opening);
   session.beginRequest(accepted);

@@ -14,7 +14,7 @@ export const seenHeader = 'dqlited-seen';
  * that cannot change their URL.
  * @throws HttpError
  */
-export function acceptedBy({ query, request }: Exchange): Freshness {
+export function acceptedBy({ query, request }: Pick<Exchange, 'query' | 'request'>): Freshness {
   const given = (name: string): string | undefined => {
     const header = request.headers[`dqlited-${name}`];
     return query.get(name) ?? (typeof header === 'string' ? header : undefined);

@@ -1,5 +1,6 @@
 import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { onlyReads } from '../../../base/sql-kinds.ts';
+import type { Identity } from '../../../gateway/ports/access.ts';
 import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
 import type { Parameters } from '../../../protocol/parameters.ts';
 import type { FollowerSessions } from './follower-sessions.ts';
@@ -47,7 +48,7 @@ interface Question<T> {
  */
 export class ClientSession {
   readonly #sessions: Sessions;
-  readonly #opening: Opening;
+  #opening: Opening;
   /** The session on the leader. */
   #session: WireSession | undefined;
   /** A session on this server, while it follows and the client has only read. */
@@ -75,6 +76,10 @@ export class ClientSession {
 
   get maxStatementBytes(): number {
     return this.#sessions.maxStatementBytes;
+  }
+
+  get opening(): Opening {
+    return this.#opening;
   }
 
   get inTransaction(): boolean {
@@ -130,7 +135,7 @@ export class ClientSession {
     return this.#ask(sql, { ask, reader: undefined, commits: false });
   }
 
-  /** Goes back to an earlier `portableState` after a loss: the statements since then run again. See `runSteps`. */
+  /** Goes back to an earlier `portableState` after a loss: the statements since then run again. See `runSteps`. Also begins with the state of a baton. */
   startAgain(state: SessionState): void {
     this.#lost = undefined;
     this.#state = state;
@@ -149,13 +154,23 @@ export class ClientSession {
     this.#reader?.stop();
   }
 
+  /** The client has logged in again, and goes on with other rights. Without a `portableState`, call `giveUp` first. */
+  changeIdentity(identity: Identity): void {
+    this.#giveBack();
+    this.#opening = { database: this.#opening.database, identity };
+  }
+
   /** Rolls back an open transaction. */
   close(): void {
+    this.#closed = true;
+    this.#giveBack();
+  }
+
+  #giveBack(): void {
     const session = this.#session;
     const reader = this.#reader;
     this.#session = undefined;
     this.#reader = undefined;
-    this.#closed = true;
     if (reader !== undefined) this.#sessions.follower.giveBack(this.#opening, reader);
     if (session !== undefined) this.#sessions.leader.giveBack(this.#opening, session);
   }

@@ -1,4 +1,4 @@
-import type { Identity } from '../../../gateway/ports/access.ts';
+import { clientKey, type Identity } from '../../../gateway/ports/access.ts';
 import type { WireSession } from './wire-session.ts';
 
 /** What a session is opened for. */
@@ -68,5 +68,5 @@ export class IdleSessions {
 
 function keyOf({ database, identity }: Opening): string {
   // No name has this character.
-  return `${identity.proof}\0${identity.name}\0${database}`;
+  return `${clientKey(identity)}\0${database}`;
 }

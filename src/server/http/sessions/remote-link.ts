@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { ClientError } from '../../../../packages/client/src/errors.ts';
 import { type Dial, openSocket } from '../../../../packages/client/src/socket.ts';
-import { DqliteError } from '../../../base/errors.ts';
+import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { anybody, type Identity } from '../../../gateway/ports/access.ts';
 import { type Frame, Framer } from '../../../protocol/framer.ts';
 import { requests } from '../../../protocol/requests.ts';
@@ -49,7 +49,7 @@ export class RemoteLink implements Link {
     socket.on('error', () => {});
     closeWhenDeposed(socket, isDeposed);
     socket.write(handshakeWord);
-    if (identity !== anybody) await introduce(socket, identity.name);
+    if (identity !== anybody) await introduce(socket, identity);
     return new RemoteLink(socket, user);
   }
 
@@ -80,9 +80,12 @@ export class RemoteLink implements Link {
 }
 
 /** Says for whom this server speaks, and waits for the answer. */
-async function introduce(socket: Socket, user: string): Promise<void> {
+async function introduce(socket: Socket, { grant, name }: Identity): Promise<void> {
   const writer = new Writer();
-  requests.write(writer, { kind: 'actFor', user });
+  requests.write(
+    writer,
+    grant === undefined ? { kind: 'actFor', user: name } : { kind: 'actForToken', grant },
+  );
   const framer = new Framer(MAX_ANSWER_BYTES);
   const answer = await new Promise<Frame>((resolve, reject) => {
     const receive = (bytes: Buffer): void => {
@@ -100,6 +103,9 @@ async function introduce(socket: Socket, user: string): Promise<void> {
   const response = decodeResponse(answer);
   if (response?.kind !== 'failure') return;
   socket.destroy();
+  if (grant !== undefined && response.code === errorTable.unrecognizedSchema.wire) {
+    throw DqliteError.of('wrongToken', 'the leader is of a release without tokens: upgrade it');
+  }
   throw DqliteError.fromSqlite(response.code, response.message);
 }
 

@@ -1,10 +1,10 @@
-import type { ServerResponse } from 'node:http';
+import type { Writable } from 'node:stream';
 
 /**
  * Resolves when the client has read what was written, or is gone, or the signal says that nobody should wait for it. Call it
  * when `write` has returned false.
  */
-export function untilRead(response: ServerResponse, signal?: AbortSignal): Promise<void> {
+export function untilRead(response: Writable, signal?: AbortSignal): Promise<void> {
   if (response.destroyed || signal?.aborted === true) return Promise.resolve();
   return new Promise((resolve) => {
     const end = (): void => {

@@ -1,10 +1,17 @@
-import { statementSpans } from '../../base/sql-statements.ts';
-import type { Value } from '../../protocol/values.ts';
-import type { ShellSession } from './shell-session.ts';
+import { statementSpans } from '../base/sql-statements.ts';
+import type { Value } from '../protocol/values.ts';
 import { isOneOf, quotedName, quotedText } from './sql-names.ts';
 
-/** The limit for the rows of one table, unless --timeout is longer. */
-const TABLE_TIMEOUT_MS = 3_600_000;
+/** Reads a database within one transaction, and takes the script. */
+export interface DumpSource {
+  /** @param isLong the query reads a whole table */
+  query(
+    sql: string,
+    onRow: (row: readonly Value[]) => Promise<void> | void,
+    isLong?: boolean,
+  ): Promise<unknown>;
+  write(piece: string | Buffer): Promise<void>;
+}
 
 interface SchemaEntry {
   readonly type: string;
@@ -13,39 +20,27 @@ interface SchemaEntry {
   readonly isVirtual: boolean;
 }
 
-/** Prints the database, or some of its tables, as a script that `sqlite3` and `dqlited sql` read. The script shows one moment. */
-export async function dumpAsSql(session: ShellSession, tables: readonly string[]): Promise<void> {
-  const { runner } = session;
-  if (runner.inTransaction) return dump(session, tables);
-  await runner.query('BEGIN', () => {}, session.limit());
-  try {
-    await dump(session, tables);
-  } finally {
-    await runner.rollBack();
-  }
-}
-
-async function dump(session: ShellSession, tables: readonly string[]): Promise<void> {
-  const { output } = session;
-  const entries = await schemaOf(session, tables);
+/** Writes the database, or some of its tables, as a script that `sqlite3` and `dqlited sql` read. */
+export async function dumpAsSql(source: DumpSource, tables: readonly string[]): Promise<void> {
+  const entries = await schemaOf(source, tables);
   const hasVirtual = entries.some(({ isVirtual }) => isVirtual);
-  await output.write('PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n');
-  if (hasVirtual) await output.write('PRAGMA writable_schema=ON;\n');
+  await source.write('PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n');
+  if (hasVirtual) await source.write('PRAGMA writable_schema=ON;\n');
   for (const entry of entries) {
-    await output.write(creationOf(entry, tables));
+    await source.write(creationOf(entry, tables));
     if (entry.type !== 'table' || entry.isVirtual) continue;
     const filter = entry.name === 'sqlite_sequence' ? isOneOf('name', tables) : '1';
-    await dumpRows(session, entry.name, filter);
+    await dumpRows(source, entry.name, filter);
   }
-  if (hasVirtual) await output.write('PRAGMA writable_schema=RESET;\n');
-  await output.write('COMMIT;\n');
+  if (hasVirtual) await source.write('PRAGMA writable_schema=RESET;\n');
+  await source.write('COMMIT;\n');
 }
 
 /** Tables come first, so that no index slows down their rows, and no trigger fires for them. */
-async function schemaOf(session: ShellSession, tables: readonly string[]): Promise<SchemaEntry[]> {
+async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<SchemaEntry[]> {
   const isWanted = (column: string): string => isOneOf(column, tables);
   const entries: SchemaEntry[] = [];
-  await session.runner.query(
+  await source.query(
     `SELECT type, name, sql, type = 'table' AND rootpage = 0 FROM sqlite_schema AS entry
      WHERE sql NOT NULL AND (${isWanted('tbl_name')}
        OR name = 'sqlite_sequence' AND EXISTS (
@@ -57,7 +52,6 @@ async function schemaOf(session: ShellSession, tables: readonly string[]): Promi
       const [type = '', name = '', sql = '', isVirtual] = row.map(textIn);
       entries.push({ type, name, sql, isVirtual: isVirtual === '1' });
     },
-    session.limit(),
   );
   return entries;
 }
@@ -78,22 +72,20 @@ function creationOf({ isVirtual, name, sql }: SchemaEntry, tables: readonly stri
   return `${sql.slice(0, span?.end)};\n`;
 }
 
-async function dumpRows(session: ShellSession, table: string, filter: string): Promise<void> {
-  const { options, output, runner } = session;
+async function dumpRows(source: DumpSource, table: string, filter: string): Promise<void> {
   const columns: string[] = [];
-  await runner.query(
+  await source.query(
     `SELECT name FROM pragma_table_xinfo(${quotedText(table)}, 'main') WHERE hidden = 0`,
     ([name]) => void columns.push(quotedName(textIn(name))),
-    session.limit(),
   );
   const start = Buffer.from(`INSERT INTO ${quotedName(table)} VALUES(`);
-  await runner.query(
+  await source.query(
     `SELECT ${columns.map(literalOf).join(', ')} FROM main.${quotedName(table)} NOT INDEXED WHERE ${filter}`,
     (row) => {
       const literals = row.flatMap((value) => [comma, value.type === 'blob' ? value.value : comma]);
-      return output.write(Buffer.concat([start, ...literals.slice(1), endOfRow]));
+      return source.write(Buffer.concat([start, ...literals.slice(1), endOfRow]));
     },
-    session.limit(Math.max(options.timeout, TABLE_TIMEOUT_MS)),
+    true,
   );
 }
 

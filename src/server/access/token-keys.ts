@@ -1,0 +1,64 @@
+import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { UsageError } from '../../base/errors.ts';
+import { textOfFile } from '../../base/text-file.ts';
+
+/** Public keys by their 32 bytes in Base64. */
+export type TokenKeys = ReadonlyMap<string, KeyObject>;
+
+const pemBlock = /-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----/g;
+const advice = '`dqlited access key` makes a pair';
+
+/**
+ * Reads the public keys that may sign tokens. A file has one or more of them, in PEM form or as their 32 bytes in Base64.
+ * @throws UsageError
+ */
+export async function readTokenKeys(paths: readonly string[]): Promise<TokenKeys> {
+  const keys = new Map<string, KeyObject>();
+  for (const path of paths) {
+    const text = await textOf(path);
+    if (text.includes('PRIVATE KEY-----')) {
+      throw new UsageError(`${path} holds a private key: a server takes only the public one`);
+    }
+    const words =
+      text
+        .replace(pemBlock, '')
+        .replace(/^[ \t]*#.*/gm, '')
+        .match(/\S+/g) ?? [];
+    const found = [...(text.match(pemBlock) ?? []), ...words];
+    if (found.length === 0) throw new UsageError(`${path} holds no key: ${advice}`);
+    for (const one of found) {
+      const key = ed25519(() => publicKeyIn(one), `${path} holds something other than public keys`);
+      keys.set(String(key.export({ format: 'jwk' }).x), key);
+    }
+  }
+  return keys;
+}
+
+/** Reads the private key that signs tokens. @throws UsageError */
+export async function readSigningKey(path: string): Promise<KeyObject> {
+  const text = await textOf(path);
+  return ed25519(() => createPrivateKey(text), `${path} holds no private key in PEM form`);
+}
+
+function publicKeyIn(text: string): KeyObject {
+  if (text.startsWith('-----BEGIN ')) return createPublicKey(text);
+  const x = /^[\w+/-]{43}=?$/.test(text) ? Buffer.from(text, 'base64').toString('base64url') : '';
+  return createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' });
+}
+
+function ed25519(parse: () => KeyObject, mistake: string): KeyObject {
+  try {
+    const key = parse();
+    if (key.asymmetricKeyType === 'ed25519') return key;
+  } catch {}
+  throw new UsageError(`${mistake} of the type Ed25519: ${advice}`);
+}
+
+function textOf(path: string): Promise<string> {
+  return readFile(path)
+    .then(textOfFile)
+    .catch((error: Error) => {
+      throw new UsageError(`cannot read the key for tokens: ${error.message}`, { cause: error });
+    });
+}

@@ -1,0 +1,90 @@
+import { createHash } from 'node:crypto';
+import { pragmaOf } from '../../../base/sql-kinds.ts';
+import { isSingle } from '../../../base/sql-statements.ts';
+import { clientKey } from '../../../gateway/ports/access.ts';
+import { sqlText } from '../body/values.ts';
+import type { Opening } from '../sessions/idle-sessions.ts';
+import { haveSameCounts, newState, type SessionState } from '../sessions/session-state.ts';
+
+/*
+ * A baton is `SERVER.SECRET`, its id, or `SERVER.SECRET.CONTENT`. With a content, every server can go on with the stream at any time.
+ * The content is JSON in Base64: the format, the holder, three counts, the settings, and the stored SQL texts.
+ *
+ * The content is not signed, because it holds no rights. The settings run as statements of the client that brings the baton, and that
+ * client could send them itself. The holder only keeps a stream from being continued by mistake with another login or database.
+ */
+
+const FORMAT = 1;
+
+/** Each request and each answer of the stream carries the content. */
+const MAX_CONTENT_LENGTH = 16 * 1024;
+
+/** What a stream has beside a transaction and temporary tables. */
+export interface BatonContent {
+  readonly state: SessionState;
+  readonly texts: Iterable<readonly [id: unknown, sql: string]>;
+}
+
+/** The parts of a baton. Undefined for a part that it does not have. */
+export function partsOfBaton(baton: unknown): {
+  readonly server: string;
+  readonly id: string;
+  readonly content: string | undefined;
+} {
+  const [server = '', secret, content] = typeof baton === 'string' ? baton.split('.', 3) : [];
+  return { server, id: `${server}.${secret}`, content };
+}
+
+/** Undefined: the content is too long for a baton. */
+export function packContent(opening: Opening, { state, texts }: BatonContent): string | undefined {
+  const stored: unknown[] = [];
+  let length = 0;
+  for (const entry of texts) {
+    length += entry[1].length + 1;
+    if (length > MAX_CONTENT_LENGTH) return undefined;
+    stored.push(entry);
+  }
+  const counts = [state.changes, state.totalChanges, state.lastInsertRowid].map(String);
+  const json = JSON.stringify([FORMAT, holderOf(opening), counts, state.settings, stored]);
+  const content = Buffer.from(json).toString('base64url');
+  return content.length > MAX_CONTENT_LENGTH ? undefined : content;
+}
+
+/** Undefined: the text is no content, or that of another client or database. */
+export function unpackContent(opening: Opening, content: string): BatonContent | undefined {
+  if (content.length > MAX_CONTENT_LENGTH) return undefined;
+  try {
+    const [format, holder, counts, settings, texts] = JSON.parse(
+      Buffer.from(content, 'base64url').toString(),
+    );
+    if (format !== FORMAT || holder !== holderOf(opening) || !settings.every(isSetting))
+      return undefined;
+    const count = (i: number): bigint => BigInt.asIntN(64, BigInt(counts[i]));
+    const state = {
+      changes: count(0),
+      totalChanges: count(1),
+      lastInsertRowid: count(2),
+      irreplaceable: 0,
+      settings,
+    };
+    // Followers answer only streams with this very object.
+    const isNew = settings.length === 0 && haveSameCounts(state, newState);
+    return {
+      state: isNew ? newState : state,
+      texts: texts.map(([id, sql]: [unknown, string]) => [id, sqlText(sql)]),
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+function isSetting(sql: unknown): boolean {
+  return typeof sql === 'string' && isSingle(sqlText(sql)) && pragmaOf(sql)?.argument !== undefined;
+}
+
+function holderOf({ database, identity }: Opening): string {
+  return createHash('sha256')
+    .update(`${clientKey(identity)}\0${database}`)
+    .digest('base64url')
+    .slice(0, 12);
+}

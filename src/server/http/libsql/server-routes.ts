@@ -1,0 +1,49 @@
+import type { Exchange } from '../exchange.ts';
+import { HttpError } from '../http-error.ts';
+import type { Route } from '../route.ts';
+import { belowDatabases } from './libsql-routes.ts';
+
+const noReplicas =
+  'dqlited keeps no replicas in files (syncUrl): connect to its URL, or run the embedded server of dqlited/server in your program';
+
+/** gRPC's status for a call that the server does not have. */
+const UNIMPLEMENTED = '12';
+
+/** What clients and probes ask libSQL's server about itself. */
+export function serverRoutes(version: string): readonly Route[] {
+  const text = 'text/plain; charset=utf-8';
+  const rows: readonly Route[] = [
+    {
+      method: 'GET',
+      path: '/health',
+      needs: 'nothing',
+      handle: (exchange) => exchange.send('', text),
+    },
+    {
+      method: 'GET',
+      path: '/version',
+      needs: 'nothing',
+      handle: (exchange) => exchange.send(`dqlited ${version}`, text),
+    },
+    {
+      method: 'POST',
+      path: '/wal_log.ReplicationLog/:call',
+      needs: 'nothing',
+      handle: refuseReplica,
+    },
+    { method: 'GET', path: '/info', needs: 'nothing', handle: refuseSync },
+  ];
+  return belowDatabases(rows.map((row) => ({ ...row, leavesName: true })));
+}
+
+/** The first request of a replica that also writes to its file. */
+function refuseSync(): never {
+  throw new HttpError(501, 'NO_REPLICAS', noReplicas);
+}
+
+/** Other replicas speak gRPC-Web, which has its errors in headers. */
+function refuseReplica(exchange: Exchange): void {
+  exchange.response.setHeader('grpc-status', UNIMPLEMENTED);
+  exchange.response.setHeader('grpc-message', noReplicas);
+  exchange.send('', 'application/grpc-web+proto');
+}

@@ -1,0 +1,94 @@
+import { PassThrough } from 'node:stream';
+import { enclosed, joined, type Text } from '../../../../formats/long-text.ts';
+import type { HeldMemory } from '../../held-memory.ts';
+import { HttpError } from '../../http-error.ts';
+import { AnswerSize } from '../../sessions/answer-size.ts';
+import type { ClientSession } from '../../sessions/client-session.ts';
+import type { Step } from '../batch.ts';
+import { CursorLines } from '../cursor.ts';
+import type { LibsqlParts } from '../libsql-routes.ts';
+
+/** A cursor of a WebSocket. The batch writes the lines of a cursor over HTTP, and runs as fast as the client fetches them. */
+export class FetchedCursor {
+  readonly #pipe = new PassThrough({ encoding: 'utf8' });
+  readonly #pieces: AsyncIterator<string> = this.#pipe[Symbol.asyncIterator]();
+  readonly #lines: CursorLines;
+  /** Whole entries that were not fetched yet. */
+  #entries: string[] = [];
+  /** The beginning of the next entry. */
+  #rest = '';
+  #hasEnded = false;
+  #lastFetch: Promise<unknown> = Promise.resolve();
+
+  constructor(
+    session: ClientSession,
+    memory: HeldMemory,
+    { extendedCodes, maxAnswerBytes }: LibsqlParts,
+  ) {
+    const size = new AnswerSize(maxAnswerBytes, memory);
+    this.#lines = new CursorLines(this.#pipe, session, {
+      firstLine: undefined,
+      extendedCodes,
+      maxAnswerBytes,
+      size,
+    });
+  }
+
+  async run(steps: readonly Step[]): Promise<void> {
+    await this.#lines.runAll(steps);
+    this.#lines.end();
+  }
+
+  /** The response with the next entries, after those of earlier calls. @param memory of the response */
+  fetch(maxCount: number, memory: HeldMemory): Promise<Text> {
+    const response = this.#lastFetch.then(() => this.#next(maxCount, memory));
+    this.#lastFetch = response.catch(() => this.cut());
+    return response;
+  }
+
+  /** After the fetches that were asked for, the batch runs to its end without its reads. */
+  async close(): Promise<void> {
+    await this.#lastFetch;
+    this.cut();
+  }
+
+  /** The same at once. Later fetches fail. */
+  cut(): void {
+    this.#pipe.destroy();
+  }
+
+  async #next(maxCount: number, memory: HeldMemory): Promise<Text> {
+    while (this.#entries.length === 0 && !this.#hasEnded) {
+      const { done, value } = await this.#pieces.next().catch(() => {
+        throw wasCut();
+      });
+      if (done === true) {
+        if (!this.#pipe.readableEnded) throw wasCut();
+        this.#hasEnded = true;
+        break;
+      }
+      try {
+        memory.take(value.length);
+      } catch {
+        // The batch may have committed, so the error must not invite another attempt.
+        throw wasCut();
+      }
+      this.#entries = value.split('\n');
+      this.#entries[0] = this.#rest + this.#entries[0];
+      this.#rest = this.#entries.pop() ?? '';
+    }
+    const entries = this.#entries.splice(0, Math.max(0, maxCount));
+    const done = this.#hasEnded && this.#entries.length === 0;
+    return enclosed(
+      '{"type":"fetch_cursor","entries":[',
+      joined(entries, ','),
+      `],"done":${done}}`,
+    );
+  }
+}
+
+function wasCut(): HttpError {
+  const message =
+    'the cursor was closed, because its token has ended or the memory for clients is used up: its remaining steps may or may not have run';
+  return new HttpError(500, 'OUTCOME_UNKNOWN', message);
+}

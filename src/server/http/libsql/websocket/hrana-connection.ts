@@ -1,0 +1,236 @@
+import { DqliteError } from '../../../../base/errors.ts';
+import { lengthOf } from '../../../../formats/cells.ts';
+import { enclosed, type Text } from '../../../../formats/long-text.ts';
+import type { Identity } from '../../../../gateway/ports/access.ts';
+import type { Freshness } from '../../../../gateway/ports/freshness.ts';
+import { parseJson } from '../../body/json.ts';
+import { shown, sqlText } from '../../body/values.ts';
+import type { HeldMemory } from '../../held-memory.ts';
+import { HttpError, malformed } from '../../http-error.ts';
+import { openingFor } from '../../named-database.ts';
+import { AnswerSize } from '../../sessions/answer-size.ts';
+import type { Bound } from '../../sessions/bound-statement.ts';
+import { ClientSession } from '../../sessions/client-session.ts';
+import { toldError } from '../../sessions/told-error.ts';
+import { inSlices } from '../../time-slice.ts';
+import type { Upgrade } from '../../upgrade.ts';
+import { stepsFrom } from '../batch.ts';
+import { type Fields, fieldsOf, textOf } from '../input.ts';
+import type { LibsqlParts } from '../libsql-routes.ts';
+import { actionOf } from '../pipeline.ts';
+import { StoredTexts } from '../stored-texts.ts';
+import { FetchedCursor } from './fetched-cursor.ts';
+import { closeCode, type MessageSocket, type MessageUser } from './message-socket.ts';
+import { QueuedStream } from './queued-stream.ts';
+
+/** The streams of one WebSocket. Each has at most one cursor. docs/http.md states the limit. */
+const MAX_STREAMS = 1024;
+/** The memory of a stream beside its session. */
+const STREAM_BYTES = 1024;
+
+/** What the request for the WebSocket has said. */
+export interface HranaTarget {
+  readonly database: string;
+  readonly accepted: Freshness;
+  readonly logIn: Upgrade['logIn'];
+}
+
+/** The response to a request, as JSON. In an object, so that nobody waits for it by mistake. */
+interface Answer {
+  readonly answer: Promise<Text> | Text;
+}
+
+/** libSQL's protocol on one WebSocket: the login, the streams, their cursors, and the SQL texts that all streams share. */
+export class HranaConnection implements MessageUser {
+  readonly #socket: MessageSocket;
+  readonly #target: HranaTarget;
+  readonly #parts: LibsqlParts;
+  readonly #memory: HeldMemory;
+  readonly #texts: StoredTexts;
+  readonly #streams = new Map<number, QueuedStream>();
+  /** The client has closed these streams, and their last requests still run. */
+  readonly #closing = new Set<QueuedStream>();
+  readonly #cursors = new Map<number, QueuedStream>();
+  #identity: Identity | undefined;
+  #isClosed = false;
+
+  constructor(socket: MessageSocket, target: HranaTarget, parts: LibsqlParts) {
+    this.#socket = socket;
+    this.#target = target;
+    this.#parts = parts;
+    this.#memory = socket.newMemory();
+    this.#texts = new StoredTexts(parts.gateway.shared.clientMemory);
+  }
+
+  get isAdmitted(): boolean {
+    return this.#identity !== undefined;
+  }
+
+  async read(bytes: Buffer, memory: HeldMemory): Promise<Answer> {
+    const message = fieldsOf(await parseJson(bytes, memory), 'a message');
+    if (this.#isClosed) return { answer: '' };
+    if (message.type === 'hello') return { answer: await this.#hello(message) };
+    if (message.type !== 'request')
+      throw malformed(`there is no message of the type ${shown(message.type)}`);
+    if (this.#identity === undefined) throw malformed('the first message must be hello');
+    const id = idIn(message, 'request_id');
+    const begun = this.#begin(fieldsOf(message.request, 'a request'), this.#identity, memory);
+    const answer = begun
+      .then((response) => response.answer)
+      .then(
+        (response) =>
+          enclosed(`{"type":"response_ok","request_id":${id},"response":`, response, '}'),
+        (error) => `{"type":"response_error","request_id":${id},"error":${this.#told(error)}}`,
+      );
+    await begun.catch(() => {});
+    return { answer };
+  }
+
+  tick(): void {
+    const identity = this.#identity;
+    if (identity?.rights?.known === false) {
+      const cause = identity.proof === 'token' ? 'tokenEnded' : 'mayNotEnter';
+      this.#socket.close(closeCode.policy, DqliteError.refusal(cause, identity.name).message);
+    } else if (identity !== undefined) {
+      for (const stream of this.#streams.values()) stream.followLogin(identity);
+    }
+  }
+
+  closed(): void {
+    this.#isClosed = true;
+    for (const stream of [...this.#streams.values(), ...this.#closing]) stream.abort();
+    this.#streams.clear();
+    this.#texts.clear();
+    this.#memory.free();
+  }
+
+  async #hello({ jwt }: Fields): Promise<Text> {
+    try {
+      const identity = await this.#target.logIn(textOf(jwt ?? '', 'jwt') || undefined);
+      this.#identity = openingFor(identity, this.#target.database).identity;
+      return '{"type":"hello_ok"}';
+    } catch (error) {
+      if (!(error instanceof HttpError)) throw error;
+      await this.#socket.send(`{"type":"hello_error","error":${this.#told(error)}}`);
+      this.#socket.close(closeCode.policy, error.message);
+      return '';
+    }
+  }
+
+  /** Reads a request, and puts it behind the earlier ones of its stream. Stored texts count as they are at this moment. */
+  async #begin(request: Fields, identity: Identity, memory: HeldMemory): Promise<Answer> {
+    const { type } = request;
+    const done = `{"type":"${type}"}`;
+    switch (type) {
+      case 'open_stream':
+        this.#openStream(idIn(request, 'stream_id'), identity);
+        return { answer: done };
+      case 'close_stream':
+        return { answer: this.#closeStream(idIn(request, 'stream_id')).then(() => done) };
+      case 'open_cursor':
+        await this.#openCursor(request, identity);
+        return { answer: done };
+      case 'fetch_cursor': {
+        const cursor = this.#cursors.get(idIn(request, 'cursor_id'))?.cursor;
+        if (cursor === undefined) throw malformed(`there is no open cursor ${request.cursor_id}`);
+        return { answer: cursor.fetch(idIn(request, 'max_count'), memory) };
+      }
+      case 'close_cursor': {
+        const id = idIn(request, 'cursor_id');
+        const closed = this.#cursors.get(id)?.closeCursor();
+        this.#cursors.delete(id);
+        return { answer: closed?.then(() => done) ?? done };
+      }
+      case 'store_sql':
+        this.#texts.set(idIn(request, 'sql_id'), sqlText(textOf(request.sql, 'sql')));
+        return { answer: done };
+      case 'close_sql':
+        this.#texts.delete(idIn(request, 'sql_id'));
+        return { answer: done };
+      case 'execute':
+      case 'batch':
+      case 'sequence':
+      case 'describe':
+      case 'get_autocommit':
+        return this.#run(request, identity, memory);
+      default:
+        throw malformed(`there is no request of the type ${shown(type)}`);
+    }
+  }
+
+  async #run(request: Fields, identity: Identity, memory: HeldMemory): Promise<Answer> {
+    const { extendedCodes, maxAnswerBytes } = this.#parts;
+    const stream = this.#freeStream(request);
+    const options = { size: new AnswerSize(maxAnswerBytes, memory), memory, extendedCodes };
+    const parts = { session: stream.session, texts: this.#texts, closed: false };
+    const action = await inSlices(actionOf(request, parts, options));
+    return { answer: stream.run(identity, action) };
+  }
+
+  #openStream(id: number, identity: Identity): void {
+    if (this.#streams.has(id)) throw malformed(`the stream ${id} is open already`);
+    if (this.#streams.size >= MAX_STREAMS) {
+      throw new HttpError(400, 'TOO_MANY_STREAMS', `a WebSocket can have ${MAX_STREAMS} streams`);
+    }
+    this.#memory.take(STREAM_BYTES);
+    const { accepted, database } = this.#target;
+    const session = new ClientSession(this.#parts.sessions, { database, identity });
+    this.#streams.set(id, new QueuedStream(session, accepted));
+  }
+
+  async #closeStream(id: number): Promise<void> {
+    const stream = this.#streams.get(id);
+    if (stream === undefined) return;
+    this.#streams.delete(id);
+    for (const [cursor, owner] of this.#cursors) if (owner === stream) this.#cursors.delete(cursor);
+    this.#closing.add(stream);
+    await stream.close();
+    this.#closing.delete(stream);
+    this.#memory.free(STREAM_BYTES);
+  }
+
+  async #openCursor(request: Fields, identity: Identity): Promise<void> {
+    const id = idIn(request, 'cursor_id');
+    if (this.#cursors.has(id)) throw malformed(`the cursor ${id} is open already`);
+    const stream = this.#freeStream(request);
+    // The steps outlive the message.
+    const memory = this.#socket.newMemory();
+    try {
+      const steps = await inSlices(stepsFrom(request.batch, this.#texts, memory));
+      memory.take(steps.reduce((sum, { statement }) => sum + lengthOfStatement(statement), 0));
+      const cursor = stream.openCursor(new FetchedCursor(stream.session, memory, this.#parts));
+      this.#cursors.set(id, stream);
+      void stream
+        .run(identity, () => cursor.run(steps))
+        .catch((error) => this.#socket.fail(error))
+        .finally(() => memory.free());
+    } catch (error) {
+      memory.free();
+      throw error;
+    }
+  }
+
+  /** @throws HttpError */
+  #freeStream(request: Fields): QueuedStream {
+    const id = idIn(request, 'stream_id');
+    const stream = this.#streams.get(id);
+    if (stream === undefined) throw malformed(`there is no open stream ${id}`);
+    if (stream.cursor !== undefined)
+      throw malformed(`the stream ${id} has an open cursor: close it first`);
+    return stream;
+  }
+
+  #told(error: unknown): string {
+    return JSON.stringify(toldError(error, this.#parts.extendedCodes));
+  }
+}
+
+function idIn(fields: Fields, name: string): number {
+  const id = fields[name];
+  if (typeof id === 'number' && Number.isInteger(id)) return id;
+  throw malformed(`${name} must be an integer`);
+}
+
+function lengthOfStatement({ named, sql, values }: Bound): number {
+  return [...values, ...named.values()].reduce((sum, value) => sum + lengthOf(value), sql.length);
+}

@@ -1,0 +1,44 @@
+import { type WebSocket, WebSocketServer } from 'ws';
+import type { Logger } from '../../../../base/logger.ts';
+import { malformed } from '../../http-error.ts';
+import { acceptedBy } from '../../sessions/accepted-age.ts';
+import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
+import { belowDatabases, type LibsqlParts } from '../libsql-routes.ts';
+import { HranaConnection } from './hrana-connection.ts';
+import { MessageSocket } from './message-socket.ts';
+
+/** The best one first. Each has all messages of the later ones. */
+const protocols = ['hrana3', 'hrana2', 'hrana1'];
+
+/** libSQL's protocol over WebSockets, with JSON, at the URL of each database. */
+export function webSocketRoutes(parts: LibsqlParts, logger: Logger): readonly UpgradeRoute[] {
+  const server = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    maxPayload: parts.maxAnswerBytes,
+    handleProtocols: (offered) => protocols.find((one) => offered.has(one)) ?? false,
+  });
+  const accept = (upgrade: Upgrade): Upgraded | undefined => {
+    const { head, logIn, request, socket } = upgrade;
+    const offered = request.headers['sec-websocket-protocol']?.split(',');
+    if (offered?.some((one) => protocols.includes(one.trim())) === false) {
+      throw malformed(`this server speaks the protocols ${protocols.join(', ')}`);
+    }
+    const database = parts.databaseOf(upgrade);
+    const accepted = acceptedBy({
+      request,
+      query: new URLSearchParams(request.url?.split('?')[1]),
+    });
+    let messages: MessageSocket | undefined;
+    // The library calls back at once.
+    server.handleUpgrade(request, socket, head, (webSocket: WebSocket) => {
+      const memory = parts.gateway.shared.clientMemory;
+      messages = new MessageSocket(
+        { webSocket, socket, memory, logger },
+        (own) => new HranaConnection(own, { database, accepted, logIn }, parts),
+      );
+    });
+    return messages;
+  };
+  return belowDatabases([{ method: 'GET', path: '/', accept }]);
+}

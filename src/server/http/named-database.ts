@@ -1,0 +1,58 @@
+import { isUtf8 } from 'node:buffer';
+import type { IncomingMessage } from 'node:http';
+import { isIP } from 'node:net';
+import { DqliteError } from '../../base/errors.ts';
+import type { Identity } from '../../gateway/ports/access.ts';
+import { nameOfText } from '../../protocol/kinds.ts';
+import { HttpError, malformed } from './http-error.ts';
+import { hostNameOf } from './origin.ts';
+import type { Names } from './route.ts';
+import type { Opening } from './sessions/idle-sessions.ts';
+
+/**
+ * The database that a request names: by its path, else by a header, else by its host. Undefined: by none of them.
+ * @param byHost the value of --database-by-host
+ * @throws HttpError for a name that could be taken for another one
+ */
+export function namedDatabase(
+  request: IncomingMessage,
+  names: Names,
+  byHost: boolean,
+): string | undefined {
+  const name = names.database ?? inHeader(request) ?? (byHost ? inHost(request) : undefined);
+  return name === undefined ? undefined : checkedName(name);
+}
+
+/** @throws HttpError */
+export function checkedName(name: string): string {
+  if (name !== '' && !name.includes('\0')) return name;
+  throw malformed('the name of a database cannot be empty, or have a NUL character');
+}
+
+/** @throws HttpError when the client has a token for other databases */
+export function openingFor(identity: Identity, database: string): Opening {
+  if (identity.proof === 'token' && identity.rights?.rightTo(nameOfText(database)) === undefined) {
+    const { message } = DqliteError.refusal('mayNotOpen', identity.name, database);
+    throw new HttpError(403, 'SQLITE_AUTH', message);
+  }
+  return { database, identity };
+}
+
+function inHeader(request: IncomingMessage): string | undefined {
+  const { headers } = request;
+  if ((headers['x-namespace'] ?? headers['x-namespace-bin']) === undefined) return undefined;
+  const { 'x-namespace': texts = [], 'x-namespace-bin': encoded = [] } = request.headersDistinct;
+  const [name, ...others] = [
+    ...texts.map((text) => Buffer.from(text, 'latin1')),
+    ...encoded.map((text) => Buffer.from(text, 'base64')),
+  ];
+  if (name !== undefined && isUtf8(name) && others.every((other) => other.equals(name))) {
+    return name.toString();
+  }
+  throw malformed('the header x-namespace must have one name, in UTF-8');
+}
+
+function inHost(request: IncomingMessage): string | undefined {
+  const host = hostNameOf(request);
+  return host.includes('.') && isIP(host) === 0 ? host.slice(0, host.indexOf('.')) : undefined;
+}

@@ -1,0 +1,85 @@
+"""Like ../http/workload.mjs, for Python's clients of libSQL: workload.py CLIENT URL TOKEN"""
+
+import asyncio
+import json
+import select
+import sys
+import time
+
+name, url, token = sys.argv[1:]
+SET_UP = ["CREATE TABLE notes (text)", "CREATE TABLE load (value)"]
+
+
+def tell(line):
+    print(json.dumps(line), flush=True)
+
+
+def values():
+    """Numbers, until the input ends."""
+    value = 0
+    while not select.select([sys.stdin], [], [], 0.02)[0]:
+        yield value
+        value += 1
+
+
+def with_libsql():
+    import libsql
+
+    def connect():
+        return libsql.connect(url, auth_token=token)
+
+    database = connect()
+    for sql in SET_UP:
+        database.execute(sql)
+    for text, end in [("kept", database.commit), ("undone", database.rollback)]:
+        database.execute("INSERT INTO notes VALUES (?)", (text,))
+        end()
+    tell({"texts": [text for (text,) in database.execute("SELECT text FROM notes").fetchall()]})
+    for value in values():
+        try:
+            database.execute("INSERT INTO load VALUES (?)", (value,))
+            database.commit()
+            tell({"value": value})
+        except ValueError as error:
+            tell({"value": value, "error": str(error)})
+            database = connect()
+
+
+async def with_libsql_client():
+    import libsql_client
+
+    async with libsql_client.create_client(url, auth_token=token) as database:
+        await database.batch(SET_UP)
+        await database.execute("INSERT INTO notes VALUES (:text)", {"text": "kept"})
+        # This client has interactive transactions only over WebSockets.
+        if url.startswith("ws"):
+            transaction = database.transaction()
+            await transaction.execute("INSERT INTO notes VALUES (?)", ["undone"])
+            await transaction.rollback()
+        tell({"texts": [row[0] for row in await database.execute("SELECT text FROM notes")]})
+        for value in values():
+            try:
+                await database.execute("INSERT INTO load VALUES (?)", [value])
+                tell({"value": value})
+            except Exception as error:
+                tell({"value": value, "error": str(error)})
+
+
+def with_idle_pool():
+    import sqlalchemy
+
+    engine = sqlalchemy.create_engine(url.replace("http:", "sqlite+libsql:"), pool_pre_ping=True)
+    seen = []
+    for seconds in [0, 12, 0]:
+        time.sleep(seconds)
+        with engine.connect() as connection:
+            seen.append(connection.execute(sqlalchemy.text("SELECT 7")).scalar())
+    tell(seen)
+
+
+if name == "libsql":
+    with_libsql()
+elif name == "libsql-client":
+    asyncio.run(with_libsql_client())
+else:
+    with_idle_pool()

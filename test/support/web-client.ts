@@ -1,0 +1,96 @@
+import { once } from 'node:events';
+import { type IncomingHttpHeaders, type OutgoingHttpHeaders, request } from 'node:http';
+import { type RequestOptions, request as secureRequest } from 'node:https';
+import { WebSocket } from 'ws';
+import { statement } from './libsql.ts';
+
+/** An answer over HTTP. */
+export interface WebAnswer {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: string;
+}
+
+/** Sends a request with any headers, also `Host`. With a body it is a POST, and a body that is no text is sent as JSON. */
+export async function ask(
+  url: string,
+  { body, token, ...options }: RequestOptions & { body?: unknown; token?: string | undefined } = {},
+): Promise<WebAnswer> {
+  const headers = {
+    ...(token && { authorization: `Bearer ${token}` }),
+    ...(options.headers as OutgoingHttpHeaders),
+  };
+  const all = { method: body === undefined ? 'GET' : 'POST', agent: false, ...options, headers };
+  const sent = (url.startsWith('https') ? secureRequest : request)(url, all);
+  sent.end(typeof body === 'object' && !Buffer.isBuffer(body) ? JSON.stringify(body) : body);
+  const [answer] = await once(sent, 'response');
+  let text = '';
+  for await (const chunk of answer.setEncoding('utf8')) text += chunk;
+  return { status: answer.statusCode, headers: answer.headers, body: text };
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: tests compare the answers with `match`
+type Json = any;
+
+/** libSQL's protocol over a WebSocket, in its plainest form. */
+export class HranaSocket {
+  readonly socket: WebSocket;
+  /** The code and the reason. */
+  readonly closed: Promise<string>;
+  readonly #waiting = new Map<unknown, (answer: Json) => void>();
+  #lastId = 0;
+
+  /** @throws Error with the status when the server refuses the upgrade */
+  static async open(
+    url: string,
+    options: object = {},
+    protocols = ['hrana3'],
+  ): Promise<HranaSocket> {
+    const opened = new HranaSocket(new WebSocket(url, protocols, options));
+    await once(opened.socket, 'open');
+    return opened;
+  }
+
+  /** The same, with a hello and the stream 1. */
+  static async withStream(url: string, token?: string): Promise<HranaSocket> {
+    const opened = await HranaSocket.open(url);
+    await Promise.all([opened.hello(token), opened.request({ type: 'open_stream', stream_id: 1 })]);
+    return opened;
+  }
+
+  private constructor(socket: WebSocket) {
+    this.socket = socket;
+    socket.on('error', () => {});
+    this.closed = new Promise((resolve) =>
+      socket.once('close', (code, reason) => resolve(`${code} ${reason}`)),
+    );
+    socket.on('message', (bytes) => {
+      const message = JSON.parse(String(bytes));
+      this.#waiting.get(message.request_id)?.(message.response ?? message.error ?? message);
+    });
+  }
+
+  hello(jwt: string | null = null): Promise<Json> {
+    return this.#send({ type: 'hello', jwt }, undefined);
+  }
+
+  /** The response, the error, or `{ closed }`. */
+  request(request: object): Promise<Json> {
+    const id = ++this.#lastId;
+    return this.#send({ type: 'request', request_id: id, request }, id);
+  }
+
+  /** The first value of the result, or the code of the error. */
+  async value(sql: string, stream = 1): Promise<Json> {
+    const answer = await this.request({ type: 'execute', stream_id: stream, stmt: statement(sql) });
+    return answer.result === undefined ? (answer.code ?? answer) : answer.result.rows[0]?.[0].value;
+  }
+
+  #send(message: object, id: unknown): Promise<Json> {
+    this.socket.send(JSON.stringify(message));
+    return new Promise((resolve) => {
+      this.#waiting.set(id, resolve);
+      void this.closed.then((closed) => resolve({ closed }));
+    });
+  }
+}
