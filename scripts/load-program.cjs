@@ -32,7 +32,7 @@ function load(name) {
 }
 
 function compile(part, file) {
-  // esbuild writes nothing but ASCII.
+  // The build writes nothing but ASCII.
   const source = readFileSync(file, 'latin1');
   part.sum = crc32(source);
   const cachedData = read(part);

@@ -47,7 +47,10 @@ async function buildProgram({ absWorkingDir: root, ...options }, name, source) {
     outputFiles.map(async ({ path, text }) => {
       const file = join(options.outdir, partName(basename(path)));
       const isCode = path.endsWith('.js');
-      writeFileSync(file, isCode ? await asPart(text, described.get(basename(path))) : text);
+      writeFileSync(
+        file,
+        isCode ? inAscii(await asPart(text, described.get(basename(path)))) : text,
+      );
     }),
   );
   const [entry] = [...described].find(([, { entryPoint }]) => entryPoint === source);
@@ -57,6 +60,13 @@ async function buildProgram({ absWorkingDir: root, ...options }, name, source) {
   );
   return Object.keys(metafile.inputs);
 }
+
+/** load-program.cjs reads a part as ASCII. esbuild escapes other characters in strings, but not in regular expressions. */
+const inAscii = (code) =>
+  code.replace(
+    /[\u0080-\uffff]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 
 const partName = (name) => name.replace(/\.js(?=$|\.map$)/, '.cjs');
 
