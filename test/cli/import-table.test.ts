@@ -74,6 +74,14 @@ loaded 3 rows into my "t"\n`,
       await judged('piped', '.mode quote', '.headers on', 'SELECT * FROM [my "t"]'),
       cleanRows,
     );
+    const typed = await builtDqlited(['import', 'piped', '-', '--table', 'n', ...servers], {
+      input: 'id,n\n1,−1’200.5\n2,3\nTotal,4\n',
+    });
+    t.match(
+      typed.err,
+      /n REAL.*id has mostly numbers, and is TEXT because of "Total".*last row begins with "Total"/s,
+    );
+    t.equal(await judged('piped', 'SELECT min(n) FROM n'), '-1200.5');
     const json = await builtDqlited(['import', 'piped', '-', '--table', 'j', ...servers], {
       input: '{"a":1}',
     });
@@ -95,6 +103,7 @@ t.test('files as spreadsheets and editors save them give the rows of the clean f
     'empty rows': `\n${clean.replace('\n2', '\n\n,,,\n2')},,,\n\n`,
     'unused columns': clean.replaceAll('\n', ',,\n'),
     'a delimiter behind each row': clean.replace(/(?<!price)\n/g, ',\n'),
+    'spaces behind the delimiters': german.replaceAll(';', '; '),
     'thousands in quotes': clean.replace('1234.5', '"1,234.50"'),
   };
   for (const [name, content] of Object.entries(forms))
@@ -170,6 +179,12 @@ t.test('an ambiguous file asks for a flag, and flags overrule what is detected',
     ['a;b\n1.5;2,5\n', /--decimal/, ['--decimal', ','], "'1.5',2.5"],
     ['a,b;c\nx,y;z\n', /commas or by semicolons.*--delimiter/, ['--delimiter', ';'], "'x,y','z'"],
     ['x,1\ny,2\n', /line 1.*--no-header/, ['--no-header'], "'x',1\n'y',2"],
+    [
+      'Who,,What\nid,name,n\n1,x,2\n3,y,4\n',
+      /--skip 0 or --skip 1/,
+      ['--skip', '1'],
+      "1,'x',2\n3,'y',4",
+    ],
     ['x,2020\ny,2\n', /--header/, ['--header'], "'y',2"],
     [
       Buffer.from('a\n\xcf\xf0\xe8\xe2\xe5\xf2\n', 'latin1'),

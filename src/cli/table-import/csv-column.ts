@@ -2,7 +2,7 @@ import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import type { ExistingColumn } from './existing-table.ts';
 import { type ColumnType, fits, numberIn, ValueKinds } from './numbers.ts';
-import { type DecimalMark, SampleMisleads, shown } from './table.ts';
+import { type DecimalMark, SampleMisleads, sampleRows, shown } from './table.ts';
 
 const marks = ['.', ','] as const;
 const nullValue: Value = { type: 'null' };
@@ -21,6 +21,10 @@ export type CellReader = (cell: string) => Value | undefined;
 export class CsvColumn {
   /** The first cell that is another number with each mark. */
   ambiguous: string | undefined;
+  /** The first cell that is neither a number nor a code like 007. */
+  #firstText: string | undefined;
+  /** Of the cells that are not empty. */
+  readonly #counts = { all: 0, numbers: 0 };
   readonly #affinity: ExistingColumn['affinity'];
   readonly #isNumeric: boolean;
   readonly #nullText: string | undefined;
@@ -37,10 +41,14 @@ export class CsvColumn {
 
   learn(cell: string): void {
     const kinds = this.#kinds;
-    if (this.#affinity === 'text' || (kinds['.'].hasText && kinds[','].hasText)) return;
+    const isText = kinds['.'].hasText && kinds[','].hasText;
+    if (this.#affinity === 'text' || (isText && this.#counts.all >= sampleRows)) return;
     if (cell === this.#nullText || cell.trim() === '') return;
     const numbers = marks.map((mark) => numberIn(cell, mark, this.#isNumeric));
     const [withPoint, withComma] = numbers;
+    this.#counts.all++;
+    if (withPoint || withComma) this.#counts.numbers++;
+    else if (!marks.some((mark) => numberIn(cell, mark, true))) this.#firstText ??= cell;
     // A wrong cell must not hide how the others are written.
     if (this.#isNumeric && withPoint === undefined && withComma === undefined) return;
     for (const [i, mark] of marks.entries()) {
@@ -48,6 +56,11 @@ export class CsvColumn {
       if (numbers[i] !== undefined && cell.includes(mark)) this.#fractions[mark] ??= cell;
     }
     if (withPoint && withComma && withPoint.value !== withComma.value) this.ambiguous ??= cell;
+  }
+
+  /** The first text in a column that has numbers for the most part. */
+  get stray(): string | undefined {
+    return 2 * this.#counts.numbers > this.#counts.all ? this.#firstText : undefined;
   }
 
   typeWith(mark: DecimalMark): Exclude<ColumnType, 'mixed'> {

@@ -1,8 +1,9 @@
 import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import { type CellReader, CsvColumn, decimalMarkOf } from './csv-column.ts';
-import { type CsvLayout, detectLayout, isBlank, nameOfDelimiter, reachOf } from './csv-layout.ts';
-import { type Cells, csvRecords } from './csv-records.ts';
+import { type CsvLayout, detectLayout, nameOfDelimiter } from './csv-layout.ts';
+import type { Cells } from './csv-records.ts';
+import { CsvRows } from './csv-rows.ts';
 import { distinctNames, type ExistingColumn, type ExistingTable } from './existing-table.ts';
 import { numberIn } from './numbers.ts';
 import type { SourceText } from './source-text.ts';
@@ -18,6 +19,9 @@ import {
   shown,
   type TableOptions,
 } from './table.ts';
+
+/** Spreadsheets often end with a row of sums. */
+const totalLabel = /^\s*((grand )?totals?|sum|summe|gesamt):?\s*$/i;
 
 /** Reads a CSV or TSV file as a table. @throws UsageError when it is ambiguous, or does not fit the existing table */
 export async function csvTable(
@@ -39,6 +43,7 @@ export async function csvTable(
   try {
     mark = options.decimal ?? decimalMarkOf(source.name, columns, layout.delimiter);
     if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
+    if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
   } catch (error) {
     throw isSample ? new SampleMisleads() : error;
   }
@@ -52,81 +57,25 @@ export async function csvTable(
     const name = targets?.[i]?.name ?? newNames[i] ?? '';
     return { name, type: type === 'empty' ? 'TEXT' : type, isUnused, read: column.reader(style) };
   });
+  const warnings = columns.flatMap(({ stray }, i) => {
+    if (existing || stray === undefined) return [];
+    return `${newNames[i]} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`;
+  });
   return {
+    warnings,
     columns: described.filter(({ isUnused }) => !isUnused),
     findings: findingsOf(file, layout, mark),
     async *chunks() {
-      for await (const chunk of file.chunks()) yield valuesOf(chunk, described, source.name);
+      let last: Cells = [];
+      for await (const chunk of file.chunks()) {
+        last = chunk.rows.at(-1) ?? last;
+        yield valuesOf(chunk, described, source.name);
+      }
+      const label = last.find((cell) => cell.trim() !== '') ?? '';
+      if (totalLabel.test(label))
+        warnings.push(`the last row begins with ${shown(label)}, and was loaded like the others`);
     },
   };
-}
-
-/** The records of a file without its title, its header and its empty rows. All have the same number of cells. */
-class CsvRows {
-  /** Undefined: the file has none. */
-  readonly header: Cells | undefined;
-  readonly width: number;
-  /** The line of the header, or of the first row. */
-  readonly line: number;
-  readonly #source: SourceText;
-  readonly #layout: CsvLayout;
-
-  static async open(source: SourceText, layout: CsvLayout, hasHeader: boolean): Promise<CsvRows> {
-    const first: { cells: Cells; line: number }[] = [];
-    for await (const { lineOf, rows } of csvRecords(source, layout, layout.skip)) {
-      for (const [i, cells] of rows.entries()) {
-        if (first.length < 2 && !isBlank(cells)) first.push({ cells, line: lineOf(i) });
-      }
-      if (first.length === 2) break;
-    }
-    const [top, next = top] = first;
-    if (top === undefined || next === undefined) throw new UsageError(`${source.name} has no rows`);
-    // The header or the rows may end with delimiters that the others lack.
-    const agree =
-      next.cells.length >= reachOf(top.cells) && reachOf(next.cells) <= top.cells.length;
-    const width = (hasHeader && agree ? next : top).cells.length;
-    return new CsvRows(source, layout, hasHeader ? top.cells : undefined, width, top.line);
-  }
-
-  private constructor(
-    source: SourceText,
-    layout: CsvLayout,
-    header: Cells | undefined,
-    width: number,
-    line: number,
-  ) {
-    this.#source = source;
-    this.#layout = layout;
-    this.header = header;
-    this.width = width;
-    this.line = line;
-  }
-
-  /** For messages about the header. */
-  get place(): string {
-    return `${this.#source.name}, line ${this.line}`;
-  }
-
-  /** @throws Failure for a row with another number of cells */
-  async *chunks(): AsyncGenerator<Chunk<Cells>> {
-    let isAtHeader = this.header !== undefined;
-    for await (const { lineOf, rows: records } of csvRecords(
-      this.#source,
-      this.#layout,
-      this.line - 1,
-    )) {
-      const rows = records.filter((cells) => !isBlank(cells));
-      if (isAtHeader) isAtHeader = rows.shift() === undefined;
-      const chunk = { rows, lineOf: (row: number) => lineOf(records.indexOf(rows[row] ?? [])) };
-      const bad = rows.findIndex((cells) => cells.length !== this.width);
-      if (bad >= 0) {
-        const count = rows[bad]?.length;
-        const cause = `${count} ${count === 1 ? 'cell' : 'cells'} instead of ${this.width}, separated by ${nameOfDelimiter(this.#layout.delimiter)}`;
-        throw badLine(this.#source.name, chunk.lineOf(bad), cause);
-      }
-      yield chunk;
-    }
-  }
 }
 
 /** The column of the table for each cell of a row. Undefined: the header has no name there. */
@@ -183,6 +132,23 @@ function refuseRowAsHeader(
   if (above.length === 0 || !above.every((name) => numberIn(name, mark, true))) return;
   throw new UsageError(
     `${place}: this may be a header or a row: say which with --header or --no-header`,
+  );
+}
+
+/** A header with gaps may only name groups of columns, when a text follows above each column of numbers. */
+function refuseSecondHeader(
+  { header = [], line, place, second }: CsvRows,
+  columns: readonly CsvColumn[],
+): void {
+  const hasGaps = header
+    .slice(1)
+    .some((name, i) => name.trim() === '' && second?.cells[i + 1]?.trim());
+  const strays = columns.flatMap(({ stray }, i) =>
+    stray === undefined ? [] : stray === second?.cells[i],
+  );
+  if (second === undefined || !hasGaps || strays.length === 0 || strays.includes(false)) return;
+  throw new UsageError(
+    `${place}: the header may be this line or the next: say which with --skip ${line - 1} or --skip ${second.line - 1}`,
   );
 }
 

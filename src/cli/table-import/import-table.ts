@@ -93,6 +93,7 @@ export async function loadTable(
     const columns = load.table?.columns.map(({ name, type }) => `${name} ${type}`.trimEnd());
     say(terminal, `created ${options.table} (${columns?.join(', ')})`);
   }
+  for (const warning of load.table?.warnings ?? []) say(terminal, warning);
   const ignored =
     inserted < read ? `; its triggers or conflict clauses have taken ${read - inserted} more` : '';
   say(terminal, `loaded ${counted(inserted, 'row')} into ${options.table}${ignored}`);

@@ -76,6 +76,7 @@ export async function jsonTable(
   return {
     columns: columns.map((name, i) => ({ name, type: declaredTypes[types[i] ?? 'mixed'] })),
     findings: ['JSON'],
+    warnings: [],
     async *chunks() {
       for await (const chunk of jsonRecords(source)) yield valuesOf(chunk, places, source.name);
     },
