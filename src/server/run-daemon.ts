@@ -6,6 +6,7 @@ import { collectWhenIdle } from './process/idle-garbage.ts';
 import { logNodeWarnings } from './process/node-warnings.ts';
 import { lowerThreadsOfV8 } from './process/prompt-threads.ts';
 import { type ServiceManager, serviceManager } from './process/service-manager.ts';
+import { collectEarly, keepYoungHeapSmall } from './process/small-heap.ts';
 import { StartFailure } from './process/start-failure.ts';
 import { RenewingDaemon } from './renewing-daemon.ts';
 import type { Config } from './settings/config.ts';
@@ -31,7 +32,12 @@ const WATCHDOG_PERIODS = 2;
  */
 export async function runDaemon(config: Config, options: RunOptions): Promise<void> {
   // The C library keeps memory that was freed.
-  collectWhenIdle({ after: () => loadNativeAddon().addon?.releaseFreeMemory() });
+  const releaseFreeMemory = (): void => void loadNativeAddon().addon?.releaseFreeMemory();
+  collectWhenIdle({ after: releaseFreeMemory });
+  if (config.witness) {
+    keepYoungHeapSmall();
+    collectEarly(releaseFreeMemory);
+  }
   lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
   logNodeWarnings(logger);

@@ -22,6 +22,7 @@ import { nodeClock } from '../process/node-clock.ts';
 import { keepNodeWarnings, logNodeWarnings } from '../process/node-warnings.ts';
 import { wakeSoon } from '../process/prompt-threads.ts';
 import { randomFromSystem } from '../process/raft-random.ts';
+import { collectEarly } from '../process/small-heap.ts';
 import { watchTurns } from '../process/turn-watch.ts';
 import { findPage } from '../scrub/lost-pages.ts';
 import { LogFeed } from './log-feed.ts';
@@ -296,6 +297,7 @@ async function run(parent: MessagePort, { data: port }: RaftProgramData): Promis
   const createTls = tls && loaded && ((events: PeerTlsEvents) => new loaded.PeerTls(tls, events));
   const worker = new RaftWorker(parent, data, createTls);
   collectWhenIdle({ before: () => worker.rest() });
+  if (data.node.raft.isWitness) collectEarly();
 }
 
 assert(parentPort !== null, 'this file runs as a thread');
