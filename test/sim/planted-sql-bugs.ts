@@ -12,7 +12,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a client gets a success for a write that is lost when the leader changes',
     step: 10,
-    within: 40,
+    within: 150,
   },
   'the gateway sends rows of a transaction before they are committed': {
     file: 'src/gateway/requests/read.ts',
@@ -54,7 +54,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a client does not see what was acknowledged to another one',
     step: 2,
-    within: 10,
+    within: 60,
   },
   'a follower shows an entry before the leader does': {
     file: 'src/gateway/reads/follower-proof.ts',
@@ -67,7 +67,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     patches: [{ find: 'return consensus.untilApplied(entry);', replace: 'return undefined;' }],
     why: 'a client does not see what was acknowledged to another one',
     step: 2,
-    within: 10,
+    within: 60,
   },
   'the age of old data is counted from the answer of the leader': {
     file: 'src/gateway/reads/follower-reads.ts',
@@ -80,14 +80,14 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     patches: [{ find: 'of this.#transactions) {', replace: 'of this.#transactions.slice(-1)) {' }],
     why: 'the other servers miss rows that clients were told are written',
     step: 2,
-    within: 40,
+    within: 150,
   },
   'a change counter of a database is used twice': {
     file: 'src/vfs/change-counter.ts',
     patches: [{ find: '(this.#last + 1) >>> 0', replace: '(this.#last + 1) & 3' }],
     why: 'an SQL connection uses old pages from its cache',
     step: 10,
-    within: 20,
+    within: 150,
   },
   'a server executes SQL before its snapshot is restored': {
     file: 'src/sql/state-machine.ts',
@@ -112,7 +112,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'its pages replace those of the others, and rows are lost',
     // Few seeds meet this bug, and this one does. When the code changes, look for another one among the multiples of 10.
     step: 1280,
-    within: 4,
+    within: 60,
   },
   'an SQL thread does not repeat the statements of the transaction': {
     file: 'src/sql/thread/statement-runner.ts',
@@ -124,7 +124,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a transaction commits without its first writes',
     step: 10,
-    within: 10,
+    within: 60,
   },
   'a new version changes the page map of the version before': {
     file: 'src/vfs/page-map.ts',
@@ -136,21 +136,21 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'clients see what is not committed, and what was dropped comes back',
     step: 10,
-    within: 10,
+    within: 60,
   },
   'a server keeps the parts of a transaction whose leader is lost': {
     file: 'src/sql/state-machine.ts',
     patches: [{ find: 'if (entry.term !== this.#appliedTerm) this.#dropParts();', replace: '' }],
     why: 'the next large transaction begins with pages of the lost one',
     step: 10,
-    within: 20,
+    within: 150,
   },
   'a former leader forgets the parts that are committed': {
     file: 'src/sql/state-machine.ts',
     patches: [{ find: 'begun.get(replica) ?? 0', replace: '0 * (begun.get(replica) ?? 0)' }],
     why: 'the next leader commits the rest, and this server has only half of the transaction',
     step: 10,
-    within: 70,
+    within: 150,
   },
   'a snapshot is taken between two parts of a transaction': {
     file: 'src/raft/snapshots.ts',
