@@ -108,7 +108,9 @@ function stateOf(folder, say) {
 function build(folder, output) {
   const digest = digestOf(folder);
   const stdio = ['ignore', output, output];
-  const { status } = spawnSync(process.execPath, ['build.mjs'], { cwd: folder, stdio });
+  // biome-ignore lint/style/noProcessEnv: build.mjs looks for the result in target/, wherever the user's cargo builds otherwise
+  const env = { ...process.env, CARGO_TARGET_DIR: join(folder, 'target') };
+  const { status } = spawnSync(process.execPath, ['build.mjs'], { cwd: folder, env, stdio });
   remember(folder, digest, status === 0 ? 'there' : 'failed');
   return status === 0;
 }

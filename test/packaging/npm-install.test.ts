@@ -1,10 +1,20 @@
 /** Installs in each way that docs/install.md names, with the real npm, outside of the checkout. */
+
 import { execFile } from 'node:child_process';
-import { cpSync, existsSync, lstatSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { packageVersion } from '../../src/server/process/package-version.ts';
+import { openDisk } from '../../src/storage/open-disk.ts';
 import { nodeRelease } from '../interop/tools.ts';
 import { daemonFor, directoryUntilExit, startDaemon } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
@@ -29,6 +39,10 @@ const withoutCargo = path.filter((folder) => !existsSync(join(folder, 'cargo')))
 const withCargo = `${cargoWithCrates()}:${path.join(':')}`;
 const needsCargo = { ...slow, skip: cargo === undefined && 'cargo is not installed' };
 
+/** io_uring, unless this machine forbids it or the checkout has no addon. */
+const { backend: bestDisk, disk } = openDisk();
+disk.close?.();
+
 t.test('one script makes the files of a release in a fresh clone', slow, async (t) => {
   await commitWorkingFiles();
   // The addon of the checkout saves a run of cargo. The tests for git URLs build their own.
@@ -51,13 +65,13 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
 t.test('the tarball, globally', slow, async (t) => {
   const prefix = folder('tarball-global');
   await install(t, base, ['--global', '--prefix', prefix, tarball('dqlited')], withoutCargo);
-  t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: await bestDisk(t) });
+  t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: bestDisk });
 });
 
 t.test('the tarball as a dependency of the guest book', slow, async (t) => {
   const app = copyOfExample('guestbook');
   await install(t, app, [tarball('dqlited')], withoutCargo);
-  t.match(await serves(t, join(app, 'node_modules/.bin/dqlited')), { disk: await bestDisk(t) });
+  t.match(await serves(t, join(app, 'node_modules/.bin/dqlited')), { disk: bestDisk });
   await showsGuestBook(t, app);
 });
 
@@ -105,7 +119,7 @@ t.test('the client and the dialect', slow, async (t) => {
 t.test('a git URL as a dependency', needsCargo, async (t) => {
   const app = project('git-dependency');
   await install(t, app, [gitUrl], withCargo);
-  t.match(await serves(t, join(app, 'node_modules/.bin/dqlited')), { disk: await bestDisk(t) });
+  t.match(await serves(t, join(app, 'node_modules/.bin/dqlited')), { disk: bestDisk });
   const program = "import 'dqlited'; import 'dqlited/server'; import 'dqlited/testing';";
   await run(app, [process.execPath, '--input-type=module', '--eval', program]);
   t.ok(existsSync(join(app, 'node_modules/dqlited/dist/types/server.d.ts')));
@@ -122,9 +136,9 @@ t.test('a git URL, globally, first without cargo', needsCargo, async (t) => {
     diskReason: `the addon for io_uring is not built: install cargo, run "node ${builder}", and start the server again`,
   });
 
-  // Runs that command as the installation of a tarball without an addon does.
+  // npm runs that command, too, when it installs a tarball without an addon.
   await run(base, ['npm', 'rebuild', '--global', '--prefix', prefix, 'dqlited'], withCargo);
-  t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: await bestDisk(t) });
+  t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: bestDisk });
 });
 
 /** Makes a repository of the files of this checkout, with the changes that are not committed yet. */
@@ -178,14 +192,9 @@ function copyOfExample(name) {
   return copy;
 }
 
-/** io_uring, unless this machine forbids it or the checkout has no addon. */
-async function bestDisk(t) {
-  return (await serves(t, join(root, 'bin/dqlited'))).disk;
-}
-
 /** The program starts a server that writes, reads and shows its console. Returns the status of that server. */
 async function serves(t, command) {
-  const directory = directoryUntilExit();
+  const directory = mkdtempSync(join(base, 'data-'));
   const server = await startDaemon({ command, directory });
   try {
     const sql = 'CREATE TABLE t AS SELECT 42 AS answer; SELECT answer FROM t';
@@ -214,7 +223,7 @@ async function serves(t, command) {
 
 async function showsGuestBook(t, app) {
   const address = `127.0.0.1:${await freePort()}`;
-  const environment = { CLUSTER: address, DATA: directoryUntilExit() };
+  const environment = { CLUSTER: address, DATA: mkdtempSync(join(base, 'data-')) };
   t.match(await pageOf(t, app, ['app.js', '1'], environment), `${address} leads`);
 }
 
