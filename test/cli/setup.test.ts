@@ -26,7 +26,7 @@ function checkout(t: Test, packages = true): string {
     src: { cli: { 'main.ts': main('one') } },
     tools: {},
   });
-  for (const path of modules) {
+  for (const path of [...modules, 'packages/client/src/index.ts', 'src/archive/amazon.ts']) {
     mkdirSync(join(directory, dirname(path)), { recursive: true });
     writeFileSync(join(directory, path), 'export {};\n');
   }
