@@ -34,7 +34,19 @@ const fragments = [
     ' ',
   ),
   ...`' " \` [ ] -- /* */ * / - x' 1 1e 1234567890123456789012345 ( )`.split(' '),
-  ...['CREATE TRIGGER ', '; END;', ' ', ' ', ' ', '\n', '\r\n', '\t', '\f'],
+  ...[
+    'CREATE TRIGGER ',
+    ';CREATE TRIGGER ',
+    '; END;',
+    '; ende;',
+    ' ',
+    ' ',
+    ' ',
+    '\n',
+    '\r\n',
+    '\t',
+    '\f',
+  ],
 ];
 
 /** Any fragments in any order. */
