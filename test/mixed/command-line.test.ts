@@ -9,20 +9,21 @@ import { MixedCluster } from './mixed-cluster.ts';
 
 t.test(
   'the commands `dump`, `cluster list` and `cluster remove --force` work with C servers',
-  { skip: cNodeMissing() ?? false, timeout: 60_000 },
+  { skip: cNodeMissing() ?? false, timeout: 180_000 },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22700 });
     const first = await cluster.add('C');
-    const second = await cluster.add('C');
     const servers = ['--servers', first.address];
 
     const database = await connect({ servers: [first.address], database: 'dumped' });
-    await database.exec('CREATE TABLE t AS SELECT 7 AS x');
+    // After so many pages an old C server empties its write-ahead log, which `dump` cannot take.
+    await database.exec('CREATE TABLE t AS SELECT 7 AS x, zeroblob(5000000)');
     database.close();
     const file = join(await temporaryDirectory(t), 'dumped.db');
     t.match(await dqlited(['dump', 'dumped', file, ...servers]), { code: 0, err: /no digest/ });
     t.equal(sqlite(file, 'SELECT x FROM t'), '7\n');
 
+    const second = await cluster.add('C');
     const list = await dqlited(['cluster', 'list', ...servers]);
     t.match(list, { code: 0, out: /ROLE +REACHABLE +DOMAIN +WEIGHT\n/ });
     t.match(list.out, new RegExp(`${second.address} +voter +yes`));
