@@ -70,7 +70,8 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     'server/scrub',
   ],
   'server/backup': [
-    ...['base', 'native', 'archive', 'server/process', 'server/thread', 'server/observe'],
+    ...['base', 'native', 'protocol', 'vfs', 'sql', 'archive'],
+    ...['server/process', 'server/thread', 'server/observe'],
   ],
   'server/clients': [
     ...['base', 'native', 'protocol', 'gateway', 'gateway/ports', 'gateway/sessions'],

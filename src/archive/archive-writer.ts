@@ -1,26 +1,28 @@
-import type { Clock } from '../base/clock.ts';
-import type { Index } from '../base/ids.ts';
-import type { Archive } from './archive.ts';
+import type { Index, Instant } from '../base/ids.ts';
+import type { DigestUploadParts } from './digest-upload.ts';
 import { removeExpired } from './expiry.ts';
 import type { CollectorPace } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
+import { numberOf } from './names.ts';
 import { RepeatedWork } from './repeated-work.ts';
-import { type Applicant, renewalMs, WriterLease } from './writer-lease.ts';
+import type { TimelineCause } from './timeline.ts';
+import { TurnPlanner } from './turn-plan.ts';
+import { type Applicant, type LeaseParts, renewalMs, WriterLease } from './writer-lease.ts';
 import { WritingTurn } from './writing-turn.ts';
 
-export interface ArchiveWriterParts {
-  readonly archive: Archive;
+export interface ArchiveWriterParts extends LeaseParts, DigestUploadParts {
   readonly source: LogSource;
   /**
    * Asks the leader for its newest entry: everything that was acknowledged before the question has at most this index. Rejects when
    * the leader does not answer, or does not know the question.
    */
   readonly newestEntry: () => Promise<Index>;
-  /** How the other servers name this one. */
-  readonly self: { readonly server: string; readonly address: string };
-  readonly clock: Clock;
-  /** The time of day, in milliseconds since 1970. */
-  readonly wallClockMs: () => number;
+  /** Whether all members can continue an archive of format 2. */
+  readonly membersKnowFormat: () => Promise<boolean>;
+  /** Called when this server begins a timeline after another one. */
+  readonly onTimeline: (number: number, cause: TimelineCause) => void;
+  /** When this server started. */
+  readonly startedAt: Instant;
   /** After this time a new entry is in the archive, if the archive answers quickly. */
   readonly intervalMs: number;
   /** For how long the states of the databases can be restored. */
@@ -33,8 +35,10 @@ export interface ArchiveWriterParts {
 export interface ArchiveProgress {
   /** The address of the server that writes. Undefined: none does. */
   readonly writer: string | undefined;
-  /** Everything that was acknowledged before this time is in the archive. Undefined: not known yet. */
-  readonly completeMs: number | undefined;
+  /** The store has confirmed everything that was acknowledged before this moment. Undefined: not known yet. */
+  readonly completeAt: Instant | undefined;
+  /** The number of the timeline that has it. */
+  readonly timeline: number | undefined;
   /** Why this server cannot read or write the archive. */
   readonly problem: string | undefined;
 }
@@ -46,90 +50,153 @@ const partForStoring = 1 / 5;
 const longestStoringMs = 200;
 /** A server that has not heard the leader for this time lets another one write. */
 const staleMs = 10_000;
+/** The leader is not asked more often for its newest entry. */
+const shortestConfirmMs = 500;
 const expiryCheckMs = 600_000;
+/** How often the members are asked for their format, while some are old. */
+const formatCheckMs = 5000;
+
+const twinProblem =
+  'a copy of this server writes the archive: give the copy another --backup-to, or stop it';
 
 /**
- * Keeps the archive of a cluster up to date. All servers run this, and one of them writes: see writer-lease.ts. What it writes is in
- * writing-turn.ts.
+ * Keeps the archive of a cluster up to date. All servers run this, and one of them writes: see writer-lease.ts. Where it writes is in
+ * turn-plan.ts, and what it writes in writing-turn.ts.
  */
 export class ArchiveWriter {
   readonly #parts: ArchiveWriterParts;
   readonly #lease: WriterLease;
+  readonly #planner: TurnPlanner;
   readonly #pace: CollectorPace;
+  readonly #renewing: RepeatedWork;
+  readonly #collecting: RepeatedWork;
   readonly #storing: RepeatedWork;
   readonly #works: readonly RepeatedWork[];
+  /** The time of day at the instant 0, by the clock that the machine had at the start. */
+  readonly #firstOffsetMs: number;
   /** Undefined: another server writes, or this one has not found the end of the archive yet. */
-  #turn: WritingTurn | undefined;
-  /** What was complete once stays complete, whoever writes. */
-  #completeMs = 0;
+  #current: { readonly turn: WritingTurn; readonly tenure: number } | undefined;
 
   /** Works until `stop`. */
   constructor(parts: ArchiveWriterParts) {
-    const { archive, clock, intervalMs, keepMs, self, wallClockMs } = parts;
+    const { clock, intervalMs, keepMs, wallClockMs } = parts;
     this.#parts = parts;
-    this.#lease = new WriterLease(archive, self, clock);
+    this.#lease = new WriterLease(parts);
+    this.#planner = new TurnPlanner(parts);
+    this.#firstOffsetMs = wallClockMs() - clock.now();
     const waitMs = intervalMs - Math.min(partForStoring * intervalMs, longestStoringMs);
     const pauseMs = Math.min(readingMs, waitMs);
     this.#pace = { pauseMs, waitMs };
     const repeat = (everyMs: number, work: () => Promise<void>): RepeatedWork =>
       new RepeatedWork(clock, everyMs, work);
     // Each of these may wait long for the archive, and must not hold up the others.
-    this.#storing = repeat(readingMs, async () => this.#turn?.store());
+    this.#storing = repeat(readingMs, () => this.#store());
+    this.#renewing = repeat(renewalMs, async () => this.#lease.renew(await this.#applicant()));
+    this.#collecting = repeat(pauseMs, () => this.#collect());
     this.#works = [
       this.#storing,
-      repeat(renewalMs, () => this.#renew()),
-      repeat(pauseMs, () => this.#collect()),
-      repeat(readingMs, async () => this.#turn?.keepSnapshots()),
-      repeat(readingMs, async () => this.#turn?.merge()),
-      repeat(readingMs, async () => this.#turn?.confirm()),
-      repeat(Math.min(expiryCheckMs, keepMs / 10), async () => {
-        if (this.#lease.held) await removeExpired(archive, wallClockMs() - keepMs, wallClockMs());
-      }),
+      this.#renewing,
+      this.#collecting,
+      repeat(readingMs, async () => this.#turn()?.keepSnapshots()),
+      repeat(readingMs, async () => this.#turn()?.keepDigests()),
+      repeat(readingMs, async () => this.#turn()?.merge()),
+      repeat(Math.max(pauseMs, shortestConfirmMs), async () => this.#turn()?.confirm()),
+      repeat(formatCheckMs, () => this.#upgrade()),
+      repeat(Math.min(expiryCheckMs, keepMs / 10), () => this.#expire()),
     ];
   }
 
   get progress(): ArchiveProgress {
-    const { holder } = this.#lease;
-    const known = [this.#completeMs, this.#turn?.completeMs ?? 0, holder?.completeMs ?? 0];
-    this.#completeMs = Math.max(...known);
+    const { hasTwin, held, holder, vouchedUntil } = this.#lease;
+    const proof = this.#turn()?.proof ?? this.#lease.proof;
+    const failed = this.#works.find(({ problem }) => problem !== undefined);
     return {
       writer: holder?.released === false ? holder.address : undefined,
-      completeMs: this.#completeMs || undefined,
-      problem: this.#works.find(({ problem }) => problem !== undefined)?.problem,
+      // Without new writes the proof moves on by itself, also when the store is gone.
+      completeAt:
+        proof && held && vouchedUntil < proof.completeAt ? vouchedUntil : proof?.completeAt,
+      timeline: proof && numberOf(proof.timeline),
+      problem: hasTwin ? twinProblem : (failed ?? this.#turn())?.problem,
     };
   }
 
   /** Stores the rest of the log, and lets another server write. */
   async stop(): Promise<void> {
-    await Promise.all(this.#works.map((work) => work.stop()));
-    if (!this.#lease.held) return;
-    await this.#turn?.collect(true);
-    await this.#turn?.store();
+    for (const work of this.#works) void work.stop();
+    this.#turn()?.endSnapshots();
+    // Snapshots and digests may take long, and the rest of the log must not wait for them.
+    await Promise.all([this.#collecting, this.#storing, this.#renewing].map((work) => work.stop()));
+    await this.#turn()?.confirm();
+    await this.#turn()?.collect(true);
+    await this.#store();
     await this.#lease.release(await this.#applicant());
   }
 
-  async #renew(): Promise<void> {
-    try {
-      await this.#lease.renew(await this.#applicant());
-    } finally {
-      if (!this.#lease.held) this.#endTurn();
-    }
+  /** The turn of this server. It ends with the lease. */
+  #turn(): WritingTurn | undefined {
+    if (this.#current?.tenure !== this.#lease.tenure) this.#endTurn();
+    return this.#current?.turn;
   }
 
   async #collect(): Promise<void> {
-    if (this.#turn === undefined && this.#lease.held) {
-      const turn = await WritingTurn.begin(this.#parts, this.#pace);
-      // Another server may have taken the lease meanwhile.
-      if (this.#lease.held) this.#turn = turn;
-      else turn?.end();
-    }
-    await this.#turn?.collect(false);
+    if (this.#turn()?.isExhausted) this.#endTurn();
+    if (this.#turn() === undefined) await this.#beginTurn();
+    await this.#turn()?.collect(false);
     this.#storing.hurry();
   }
 
+  async #beginTurn(): Promise<void> {
+    const { tenure } = this.#lease;
+    if (tenure === undefined) return;
+    const plan = await this.#planner.plan(this.#lease);
+    if (plan === undefined) return;
+    const turn = await WritingTurn.begin(this.#parts, this.#pace, plan);
+    // Another server may have taken the lease meanwhile.
+    if (tenure !== this.#lease.tenure) return;
+    this.#current = { turn, tenure };
+    if (plan.start === undefined) return;
+    this.#lease.begun = plan.timeline.name;
+    this.#renewing.hurry();
+    const { cause } = plan.start;
+    if (cause !== 'first') this.#parts.onTimeline(numberOf(plan.timeline.name), cause);
+  }
+
+  async #store(): Promise<void> {
+    const turn = this.#turn();
+    if (turn === undefined) return;
+    await turn.store();
+    // Each later writer learns from the lease that it must not continue an older timeline.
+    if (turn.isPublished || this.#lease.holder?.begun !== turn.plan.timeline.name) return;
+    await turn.publish();
+    if (turn.isPublished) this.#renewing.hurry();
+  }
+
   #endTurn(): void {
-    this.#turn?.end();
-    this.#turn = undefined;
+    const current = this.#current;
+    if (current === undefined) return;
+    if (current.tenure === this.#lease.tenure)
+      this.#lease.proof = current.turn.proof ?? this.#lease.proof;
+    current.turn.end();
+    this.#current = undefined;
+  }
+
+  /** Ends a turn in format 1 when all members know format 2. */
+  async #upgrade(): Promise<void> {
+    const turn = this.#turn();
+    if (turn === undefined || turn.plan.chain !== undefined) return;
+    if ((await this.#parts.membersKnowFormat()) && turn === this.#turn()) this.#endTurn();
+  }
+
+  async #expire(): Promise<void> {
+    const { archive, clock, keepMs, wallClockMs } = this.#parts;
+    const turn = this.#turn();
+    if (turn === undefined) return;
+    // Where a store ignores conditions, two servers may have begun a timeline at the same time.
+    const isOvertaken = (await archive.newestTimeline()).name > turn.plan.timeline.name;
+    if (isOvertaken && turn === this.#turn()) this.#endTurn();
+    // A wall clock that jumps ahead must not make everything old.
+    const nowMs = Math.min(wallClockMs(), this.#firstOffsetMs + clock.now());
+    await removeExpired(archive, turn.plan.timeline.name, nowMs - keepMs, nowMs);
   }
 
   async #applicant(): Promise<Applicant> {
@@ -137,6 +204,7 @@ export class ArchiveWriter {
     const { knownAt, leads, others, role } = await source.read(0 as Index, 0);
     const hasData = role !== undefined && role !== 'spare';
     const canWrite = hasData && clock.now() - knownAt < staleMs;
-    return { canWrite, leads, alone: others === 0, completeMs: this.#turn?.completeMs };
+    this.#lease.proof = this.#turn()?.proof ?? this.#lease.proof;
+    return { canWrite, leads, alone: others === 0 };
   }
 }

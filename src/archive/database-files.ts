@@ -3,19 +3,22 @@ import {
   fsyncSync,
   ftruncateSync,
   mkdirSync,
+  mkdtempSync,
   openSync,
   readSync,
-  writeSync,
+  rmSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { type Page, pageBytes } from '../protocol/commands.ts';
 import { claimedPageCount, isDeletion } from '../vfs/page-one.ts';
+import { type DatabaseDigest, digestOf } from './page-digests.ts';
 import { PartsFile } from './parts-file.ts';
+import { writeAll } from './whole-write.ts';
 
 const chunkBytes = 256 * pageBytes;
 
 /** A database in a file that grows and shrinks with each transaction. Memory does not limit its size. */
-export class DatabaseFile {
+class DatabaseFile {
   readonly path: string;
   readonly #file: number;
   #pageCount = 0;
@@ -38,8 +41,17 @@ export class DatabaseFile {
     // Pages that are cut off here are empty when the database grows again.
     if (pageCount !== this.#pageCount) ftruncateSync(this.#file, pageCount * pageBytes);
     this.#pageCount = pageCount;
-    for (const { number, content } of pages) {
-      if (number <= pageCount) writeSync(this.#file, content, 0, pageBytes, at(number));
+    const kept = pages.filter(({ number }) => number <= pageCount);
+    // Pages that follow each other in the file are written with one call.
+    for (let from = 0, to = 1; from < kept.length; to++) {
+      const first = kept[from]?.number ?? 0;
+      if (kept[to]?.number === first + to - from) continue;
+      writeAll(
+        this.#file,
+        kept.slice(from, to).map(({ content }) => content),
+        at(first),
+      );
+      from = to;
     }
   }
 
@@ -76,7 +88,7 @@ export class DatabaseFile {
    * mode: 1 is a rollback journal.
    */
   finish(): void {
-    writeSync(this.#file, Buffer.from([1, 1]), 0, 2, 18);
+    writeAll(this.#file, [Buffer.from([1, 1])], 18);
     fsyncSync(this.#file);
   }
 
@@ -119,8 +131,35 @@ export class DatabaseFiles {
     return file;
   }
 
+  /** Reads all databases back from their files. */
+  async digests(): Promise<DatabaseDigest[]> {
+    const digests: DatabaseDigest[] = [];
+    for (const [name, file] of this.existing) {
+      digests.push(await digestOf(name, file.pageCount, file.chunks()));
+    }
+    return digests;
+  }
+
   close(): void {
     for (const file of this.#files.values()) file.close();
+  }
+}
+
+/** Lends files for databases until `use` has resolved, or the process ends. @param prefix the beginning of the path of their directory */
+export async function withDatabaseFiles<T>(
+  prefix: string,
+  use: (files: DatabaseFiles) => Promise<T>,
+): Promise<T> {
+  const directory = mkdtempSync(prefix);
+  const remove = (): void => rmSync(directory, { recursive: true, force: true });
+  process.once('exit', remove);
+  const files = new DatabaseFiles(directory);
+  try {
+    return await use(files);
+  } finally {
+    files.close();
+    remove();
+    process.off('exit', remove);
   }
 }
 

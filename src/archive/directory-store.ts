@@ -1,5 +1,5 @@
 import { createHash, randomUUID } from 'node:crypto';
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { codeOf } from './codes.ts';
 import type { ObjectStore, StoredObject } from './object-store.ts';
@@ -64,6 +64,14 @@ export class DirectoryStore implements ObjectStore {
 
   async remove(name: string): Promise<void> {
     await rm(join(this.#root, name), { force: true });
+    // As in a bucket, a folder ends with its last object. A server that writes into it at this moment fails, and tries again.
+    for (let folder = dirname(name); folder.includes('/'); folder = dirname(folder)) {
+      try {
+        await rmdir(join(this.#root, folder));
+      } catch {
+        return;
+      }
+    }
   }
 }
 

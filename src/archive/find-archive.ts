@@ -28,6 +28,9 @@ export async function findArchive(
   if (archive !== undefined && found.length === 1) return archive;
   const names = all.map((one) => one.cluster).join(', ');
   if (all.length === 0) throw new UsageError(`there is no archive in ${place.to}`);
+  if (cluster !== undefined) {
+    throw new UsageError(`${place.to} has no archive of the cluster ${cluster}; it has: ${names}`);
+  }
   throw new UsageError(
     `${place.to} has archives of several clusters: choose one with --cluster (${names}); \`dqlited backup list\` shows their times`,
   );

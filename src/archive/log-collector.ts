@@ -3,19 +3,18 @@ import type { Index, Instant } from '../base/ids.ts';
 import { addTime, timeOf } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
 import type { CommittedPart } from '../raft/committed-log.ts';
-import { type Archive, type ArchiveEnd, maxEntriesOfPiece } from './archive.ts';
+import { type Chain, chainAfter } from './chain.ts';
+import { JumpDetector } from './clock-jumps.ts';
 import type { LogSource } from './log-source.ts';
-import { type LogName, logName } from './names.ts';
+import type { ClockJump, LogName } from './names.ts';
+import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
+import type { TurnPlan } from './turn-plan.ts';
 
 /** A piece of the log that is ready to be stored. */
 export interface PackedPiece extends LogName {
-  readonly name: string;
   readonly bytes: Buffer;
-  /**
-   * When the leader has proposed the newest transaction up to the last entry. Everything that was acknowledged before is in the log up to
-   * there. 0: not known.
-   */
-  readonly proposedMs: number;
+  /** The jumps of the clock before its entries. */
+  readonly jumps: readonly ClockJump[];
 }
 
 export interface CollectorPace {
@@ -36,16 +35,18 @@ export class LogCollector {
   latest: CommittedPart | undefined;
   /** The last call of `collect` has not read everything: call it again at once. */
   hasMore = false;
-  readonly #archive: Archive;
+  readonly #timeline: Timeline;
   readonly #source: LogSource;
   readonly #clock: Clock;
   readonly #wallClockMs: () => number;
   readonly #pace: CollectorPace;
   #next: Index;
-  /** The time of the newest transaction that was collected. */
-  #newestMs: number;
-  /** See `PackedPiece`. */
-  #proposedMs = 0;
+  /** The chain up to the last piece. Undefined: the timeline has format 1. */
+  #chain: Chain | undefined;
+  readonly #detector: JumpDetector;
+  /** The entries that are not read yet were committed after this. */
+  #caughtUpAt = Number.NEGATIVE_INFINITY as Instant;
+  #jumps: ClockJump[] = [];
   #entries: Entry[] = [];
   #bytes = 0;
   /** The entries that were collected may have waited since then. */
@@ -53,22 +54,27 @@ export class LogCollector {
   /** When `collect` was called last. */
   #calledAt = Number.NEGATIVE_INFINITY as Instant;
 
-  constructor(parts: {
-    readonly archive: Archive;
-    readonly source: LogSource;
-    readonly clock: Clock;
-    readonly wallClockMs: () => number;
-    readonly pace: CollectorPace;
-    /** The last entry that is in the archive already. */
-    readonly after: ArchiveEnd;
-  }) {
-    this.#archive = parts.archive;
+  constructor(
+    parts: {
+      readonly source: LogSource;
+      readonly clock: Clock;
+      readonly wallClockMs: () => number;
+    },
+    pace: CollectorPace,
+    start: TurnPlan,
+  ) {
+    this.#timeline = start.timeline;
     this.#source = parts.source;
     this.#clock = parts.clock;
     this.#wallClockMs = parts.wallClockMs;
-    this.#pace = parts.pace;
-    this.#next = (parts.after.index + 1) as Index;
-    this.#newestMs = parts.after.timeMs;
+    this.#pace = pace;
+    this.#next = (start.after.index + 1) as Index;
+    this.#chain = start.chain;
+    this.#detector = new JumpDetector(
+      start.after.timeMs,
+      start.lastJump,
+      parts.wallClockMs() - parts.clock.now(),
+    );
     this.#since = this.#calledAt;
   }
 
@@ -92,6 +98,7 @@ export class LogCollector {
       this.latest = part;
       end ??= part.commitIndex;
       for (const entry of part.entries) this.#add(entry);
+      if (this.#next > part.commitIndex) this.#caughtUpAt = part.knownAt;
       if (part.entries.length === 0) break;
     } while (this.#next <= end && !this.#isFull());
     this.hasMore = this.#isFull();
@@ -109,16 +116,13 @@ export class LogCollector {
     this.#bytes += entry.data.length;
     this.#next = (entry.index + 1) as Index;
     if (entry.type !== 'command') return;
-    const proposedMs = timeOf(entry.data);
-    if (proposedMs !== undefined) {
-      this.#proposedMs = Math.max(this.#proposedMs, proposedMs);
-      this.#newestMs = Math.max(this.#newestMs, proposedMs);
-      return;
-    }
     // A C server that leads writes no times.
-    const readMs = this.#wallClockMs();
-    addTime(entry.data, readMs);
-    if (timeOf(entry.data) !== undefined) this.#newestMs = Math.max(this.#newestMs, readMs);
+    if (timeOf(entry.data) === undefined) addTime(entry.data, this.#wallClockMs());
+    const timeMs = timeOf(entry.data);
+    if (timeMs === undefined) return;
+    const window = { earliest: this.#caughtUpAt, latest: this.#clock.now() };
+    const jump = this.#detector.see(entry.index, timeMs, window, this.#wallClockMs());
+    if (jump !== undefined) this.#jumps.push(jump);
   }
 
   /** Packs the entries that were collected. @returns `otherwise` when there are none */
@@ -127,12 +131,15 @@ export class LogCollector {
     const [first] = entries;
     const last = entries.at(-1);
     if (first === undefined || last === undefined) return otherwise;
+    const [before, jumps] = [this.#chain, this.#jumps];
+    const chain =
+      before === undefined ? undefined : { before, after: await chainAfter(before, entries) };
+    const bytes = await this.#timeline.packLog({ entries, chain });
     this.#entries = [];
+    this.#jumps = [];
     this.#bytes = 0;
-    const timeMs = this.#newestMs || this.#wallClockMs();
-    const piece = { first: first.index, last: last.index, timeMs };
-    const name = logName(this.#archive.cluster, piece);
-    const proposedMs = this.#proposedMs;
-    return { ...piece, name, proposedMs, bytes: await this.#archive.packLog(entries) };
+    this.#chain = chain?.after;
+    const timeMs = this.#detector.newestMs || this.#wallClockMs();
+    return { first: first.index, last: last.index, timeMs, jumps, bytes };
   }
 }

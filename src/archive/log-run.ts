@@ -2,13 +2,17 @@ import { Failure } from '../base/errors.ts';
 import type { Index, Term } from '../base/ids.ts';
 import type { Entry } from '../protocol/log.ts';
 import { entryTypeNumbers, entryTypeOf } from '../protocol/peer-codec.ts';
+import type { Chain } from './chain.ts';
 
 /**
  * The content of a log object, before it is packed. All integers are little-endian.
  *
- *   u64 format                   1
+ *   u64 format                   1 or 2
  *   u64 index of the first entry
  *   u64 number of entries
+ *   in format 2                  see chain.ts
+ *     u64 the chain before the first entry
+ *     u64 the chain after the last entry
  *   for each entry
  *     u64 term
  *     u32 type                   1 command, 2 barrier, 3 change of members
@@ -17,16 +21,29 @@ import { entryTypeNumbers, entryTypeOf } from '../protocol/peer-codec.ts';
  *
  * docs/wire-protocol.md describes the data: "Commands".
  */
-const format = 1n;
-const headBytes = 24;
+export interface Run {
+  /** Consecutive ones, at least one. */
+  readonly entries: readonly Entry[];
+  /** Undefined: format 1. */
+  readonly chain: { readonly before: Chain; readonly after: Chain } | undefined;
+}
+
+/** The size of the head, by format. */
+const headSizes: Readonly<Record<string, number>> = { 1: 24, 2: 40 };
 const entryHeadBytes = 16;
 
-/** The content in parts. @param entries consecutive ones, at least one */
-export function encodeRun(entries: readonly Entry[]): Buffer[] {
+/** The content in parts. */
+export function encodeRun({ chain, entries }: Run): Buffer[] {
+  const format = chain === undefined ? 1 : 2;
+  const headBytes = headSizes[format] ?? 0;
   const head = Buffer.alloc(headBytes + entries.length * entryHeadBytes);
-  head.writeBigUInt64LE(format, 0);
+  head.writeBigUInt64LE(BigInt(format), 0);
   head.writeBigUInt64LE(BigInt(entries[0]?.index ?? 0), 8);
   head.writeBigUInt64LE(BigInt(entries.length), 16);
+  if (chain !== undefined) {
+    head.writeBigUInt64LE(chain.before, 24);
+    head.writeBigUInt64LE(chain.after, 32);
+  }
   for (const [i, { term, type, data }] of entries.entries()) {
     const at = headBytes + i * entryHeadBytes;
     head.writeBigUInt64LE(BigInt(term), at);
@@ -37,8 +54,10 @@ export function encodeRun(entries: readonly Entry[]): Buffer[] {
 }
 
 /** @throws Failure when another version of dqlited has written the object */
-export function decodeRun(name: string, content: Buffer): Entry[] {
-  if (content.length < headBytes || content.readBigUInt64LE(0) !== format) {
+export function decodeRun(name: string, content: Buffer): Run {
+  const format = content.length < 8 ? 0 : Number(content.readBigUInt64LE(0));
+  const headBytes = headSizes[format];
+  if (headBytes === undefined || content.length < headBytes) {
     throw new Failure(`${name} in the archive has an unknown format: use a newer dqlited`);
   }
   const first = Number(content.readBigUInt64LE(8));
@@ -59,5 +78,9 @@ export function decodeRun(name: string, content: Buffer): Entry[] {
     });
     dataAt = end;
   }
-  return entries;
+  if (format === 1) return { entries, chain: undefined };
+  return {
+    entries,
+    chain: { before: content.readBigUInt64LE(24), after: content.readBigUInt64LE(32) },
+  };
 }

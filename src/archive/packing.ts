@@ -25,6 +25,13 @@ const cipher = 'aes-256-gcm';
 /** The key of an archive: 32 bytes. Undefined: it is not encrypted. */
 export type ArchiveKey = Buffer | undefined;
 
+/** An object is not what was stored. */
+export class Damage extends Failure {
+  constructor(name: string, why: string) {
+    super(`${name} in the archive is damaged: ${why}`);
+  }
+}
+
 /** All writes of the cluster pass through here. So only the compressed bytes have checksums: they are far fewer. */
 const style: FrameStyle = { blockBytes: 262_144, checksums: 'blocks' };
 
@@ -90,7 +97,10 @@ export async function unpack(name: string, bytes: Buffer, key: ArchiveKey): Prom
   try {
     return await uncompress(frame);
   } catch (error) {
-    throw new Failure(`${name} in the archive is damaged: ${(error as Error).message}`);
+    throw new Damage(
+      name,
+      error instanceof RangeError ? 'it is cut off' : (error as Error).message,
+    );
   }
 }
 

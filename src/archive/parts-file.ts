@@ -1,5 +1,6 @@
-import { closeSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readSync, rmSync } from 'node:fs';
 import { type Page, pageBytes } from '../protocol/commands.ts';
+import { writeAll } from './whole-write.ts';
 
 /** Pages that are read at once. */
 const pagesAtOnce = 256;
@@ -16,10 +17,12 @@ export class PartsFile {
   }
 
   add(pages: readonly Page[]): void {
-    for (const { content, number } of pages) {
-      writeSync(this.#file, content, 0, pageBytes, this.#numbers.length * pageBytes);
-      this.#numbers.push(number);
-    }
+    writeAll(
+      this.#file,
+      pages.map(({ content }) => content),
+      this.#numbers.length * pageBytes,
+    );
+    for (const { number } of pages) this.#numbers.push(number);
   }
 
   /** All pages in their order, some at a time. */

@@ -1,6 +1,5 @@
-import type { Archive } from './archive.ts';
 import type { PackedPiece } from './log-collector.ts';
-import { logName } from './names.ts';
+import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
 
 /** A larger piece stays as it is: to join many of these would take as much processor time as to make them. */
 const smallBytes = 64 * 1024;
@@ -15,21 +14,22 @@ const removalsAtOnce = 8;
  * The new piece holds the same entries, and its name says which. So nothing is missing at any moment, whoever stops in between.
  */
 export class PieceMerger {
-  readonly #archive: Archive;
+  readonly #timeline: Timeline;
   /** Small pieces that follow each other. */
   #run: PackedPiece[] = [];
   #runBytes = 0;
   readonly #complete: PackedPiece[][] = [];
 
-  constructor(archive: Archive) {
-    this.#archive = archive;
+  constructor(timeline: Timeline) {
+    this.#timeline = timeline;
   }
 
   /** A piece has come into the archive. */
   stored(piece: PackedPiece): void {
     const isSmall = piece.bytes.length < smallBytes;
     const follows = piece.first === (this.#run.at(-1)?.last ?? Number.NaN) + 1;
-    if (!(isSmall && follows)) this.#endRun();
+    const fits = piece.last - (this.#run[0]?.first ?? piece.first) < maxEntriesOfPiece;
+    if (!(isSmall && follows && fits)) this.#endRun();
     if (!isSmall) return;
     this.#run.push(piece);
     this.#runBytes += piece.bytes.length;
@@ -50,16 +50,21 @@ export class PieceMerger {
   }
 
   async #mergeRun(run: readonly PackedPiece[]): Promise<void> {
-    const { cluster, store } = this.#archive;
+    const timeline = this.#timeline;
     const [first] = run;
     const last = run.at(-1);
     if (first === undefined || last === undefined) return;
-    const pieces = await Promise.all(run.map((piece) => this.#archive.unpackLog(piece)));
-    const name = logName(cluster, { first: first.first, last: last.last, timeMs: last.timeMs });
-    await store.put(name, await this.#archive.packLog(pieces.flat()));
+    const runs = await Promise.all(run.map((piece) => timeline.unpackLog(piece, piece.bytes)));
+    const [firstChain, lastChain] = [runs[0]?.chain, runs.at(-1)?.chain];
+    const chain = firstChain && lastChain && { before: firstChain.before, after: lastChain.after };
+    const bytes = await timeline.packLog({
+      entries: runs.flatMap(({ entries }) => entries),
+      chain,
+    });
+    await timeline.writeLog({ first: first.first, last: last.last, timeMs: last.timeMs }, bytes);
     for (let at = 0; at < run.length; at += removalsAtOnce) {
       const some = run.slice(at, at + removalsAtOnce);
-      await Promise.all(some.map((piece) => store.remove(piece.name)));
+      await Promise.all(some.map((piece) => timeline.removeLog(piece)));
     }
   }
 }

@@ -1,209 +1,175 @@
-import { unreachable } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import { Failure } from '../base/errors.ts';
-import type { Index, Term } from '../base/ids.ts';
-import { type CommandOf, decodeCommand, type Page } from '../protocol/commands.ts';
-import type { Entry } from '../protocol/log.ts';
-import { type RestoredDatabase, restoreDatabases } from '../sql/snapshot-reader.ts';
+import type { Index } from '../base/ids.ts';
+import { textOfName } from '../protocol/kinds.ts';
+import { restoreDatabases } from '../sql/snapshot-reader.ts';
 import { readAhead } from './ahead.ts';
 import type { Archive } from './archive.ts';
-import type { LogName, SnapshotName } from './names.ts';
-import { holderOf } from './writer-lease.ts';
+import { type MarkName, numberOf, type SnapshotName, textOf } from './names.ts';
+import { firstDifference } from './page-digests.ts';
+import { type Databases, Replay } from './replay.ts';
+import { planRestore, type RestorePlan, type Wish } from './restore-plan.ts';
 
 /** How many pieces of the log are read at the same time. */
 const readsAtOnce = 8;
-/** How long a restore waits for a moment that has only just passed. */
-export const patienceMs = 10_000;
-const retryMs = 500;
+/** A list may miss pieces that are being merged. So a piece counts as missing only after so many lists that led no further. */
+const listsInVain = 3;
 
 /** Part of the log is not in the archive. */
-export class GapError extends Failure {}
+export class GapError extends Failure {
+  /** The restore has found no beginning. */
+  readonly isAtStart: boolean;
 
-/** A database that is restored. `DatabaseFile` says what the functions do. */
-export interface ReplayedDatabase extends RestoredDatabase {
-  applyPart(pages: readonly Page[]): void;
-  applyParts(): void;
-  dropParts(): void;
-}
-
-/** Where the databases are restored to. */
-export interface Databases {
-  /** The database with this name. Creates it if it does not exist. Names have one character for each byte. */
-  open(name: string): ReplayedDatabase;
+  constructor(message: string, isAtStart = false) {
+    super(message);
+    this.isAtStart = isAtStart;
+  }
 }
 
 /** The result of a restore. */
 export interface Restored {
+  /** The number of the timeline. */
+  readonly timeline: number;
   /** The last entry of the log that the databases include. */
   readonly index: Index;
   /** The time of the newest transaction in them. Undefined: there is none. */
   readonly timeMs: number | undefined;
-}
-
-/** Where a restore ends. */
-export interface Limit {
-  /** Everything that was acknowledged before this time is restored, and nothing that began later. */
-  readonly beforeMs?: number | undefined;
-  /** Nothing behind this entry of the log is restored. */
-  readonly last?: Index;
+  /** When a server took the digests with which the databases agreed on their way. Undefined: there were none. */
+  readonly comparedMs: number | undefined;
 }
 
 /**
- * Restores all databases as they were at a moment. Without a limit they have everything that is in the archive.
+ * Restores all databases as they were at a moment. Without a moment they have everything that is in the newest timeline.
  *
  * This holds because the leader writes the time of each transaction into the log: after the request has arrived, and before it is
  * acknowledged. A transaction that was acknowledged before the moment has an earlier time, and so has every entry before it. So the
- * entries up to the first one of a later time are the right ones.
+ * entries up to the first one of a later time are the right ones, between two jumps of the clock.
  *
- * @throws Failure when the archive does not have this moment
+ * @throws Failure when the archive does not have this moment, or is damaged
  */
 export async function restore(
   archive: Archive,
-  { beforeMs, last }: Limit,
+  wish: Wish,
   databases: Databases,
   clock: Clock,
 ): Promise<Restored> {
-  const limitMs = beforeMs ?? Number.POSITIVE_INFINITY;
-  const lastIndex = last ?? (Number.POSITIVE_INFINITY as Index);
-  const snapshots = await archive.snapshots();
-  const snapshot = snapshots.findLast(({ index, timeMs }) => timeMs < limitMs && index < lastIndex);
+  return restorePlanned(await planRestore(archive, wish, clock), databases, clock);
+}
+
+/** The same, when it is known where the restore ends. */
+export async function restorePlanned(
+  plan: RestorePlan,
+  databases: Databases,
+  clock: Clock,
+): Promise<Restored> {
+  const { beforeMs = Number.POSITIVE_INFINITY, stretch, timeline } = plan;
+  const isIncluded = ({ index, timeMs }: MarkName): boolean =>
+    index < stretch.first || (index <= stretch.last && timeMs < beforeMs);
+  const snapshots = await timeline.snapshots();
+  const snapshot = snapshots.findLast(
+    (one) => isIncluded(one) && one.index !== plan.withoutSnapshot,
+  );
+  const marks = plan.force ? [] : await timeline.digestMarks();
+  const mark = marks.findLast((one) => isIncluded(one) && one.index >= (snapshot?.index ?? 0));
+  const chain = snapshot && (await timeline.describeSnapshot(snapshot)).chain;
   if (snapshot !== undefined) {
-    await restoreDatabases(archive.readSnapshot(snapshot), (name) => databases.open(name), clock);
+    await restoreDatabases(timeline.readSnapshot(snapshot), (name) => databases.open(name), clock);
   }
-  const replay = new Replay(databases, limitMs, lastIndex, snapshot, snapshots);
-  for (let waitedMs = 0; ; waitedMs += retryMs) {
-    // What was said to be complete before the log is read is certainly read.
-    const completeMs = (await holderOf(archive))?.completeMs ?? 0;
-    // A piece vanishes when a larger one replaces it. Then the search for the next piece begins again.
-    while ((await replayLog(archive, replay)) === 'vanished');
-    if (replay.isDone || beforeMs === undefined || beforeMs <= completeMs) return replay;
-    if (waitedMs >= patienceMs) {
-      throw new Failure(
-        `the archive ends at ${textOf(completeMs)}: choose an earlier moment, or leave out --at for the newest state`,
-      );
+  const replay = new Replay(databases, plan, snapshot && { ...snapshot, chain });
+  let comparedMs: number | undefined;
+  if (mark !== undefined) {
+    await replayUpTo(mark.index, plan, replay, snapshots);
+    if (replay.index === mark.index) {
+      await compare(plan, mark, databases);
+      comparedMs = mark.timeMs;
     }
-    await new Promise<void>((resolve) => void clock.after(retryMs, resolve));
   }
+  const hasEnded = await replayUpTo(stretch.last, plan, replay, snapshots);
+  if (!hasEnded) refuseIfShort(plan, replay, snapshots);
+  const { index, timeMs } = replay;
+  return { timeline: numberOf(timeline.name), index, timeMs, comparedMs };
 }
 
-async function replayLog(archive: Archive, replay: Replay): Promise<'end' | 'vanished'> {
-  const pieces = archive.log((replay.index + 1) as Index);
-  for await (const [piece, entries] of readAhead(pieces, readsAtOnce, (one) =>
-    archive.readLog(one),
-  )) {
-    if (entries === undefined) return 'vanished';
-    replay.apply(piece, entries);
-    if (replay.isDone) return 'end';
-  }
-  return 'end';
-}
-
-/** Applies the log to the databases, up to a moment. */
-class Replay implements Restored {
-  index: Index;
-  timeMs: number | undefined;
-  readonly #databases: Databases;
-  readonly #limitMs: number;
-  readonly #lastIndex: Index;
-  readonly #snapshots: readonly SnapshotName[];
-  /** The next entry is too late. */
-  isDone = false;
-  #term = 0 as Term;
-  /** Databases of which a transaction is not complete. */
-  readonly #unfinished = new Set<ReplayedDatabase>();
-
-  constructor(
-    databases: Databases,
-    limitMs: number,
-    lastIndex: Index,
-    start: SnapshotName | undefined,
-    snapshots: readonly SnapshotName[],
-  ) {
-    this.#snapshots = snapshots;
-    this.#databases = databases;
-    this.#limitMs = limitMs;
-    this.#lastIndex = lastIndex;
-    this.index = start?.index ?? (0 as Index);
-    this.timeMs = start?.timeMs;
-  }
-
-  apply(piece: LogName, entries: readonly Entry[]): void {
-    if (piece.first > this.index + 1) this.#refuseGap(piece);
-    for (const entry of entries) {
-      // Two servers may have written the same entry.
-      if (entry.index <= this.index) continue;
-      if (entry.index > this.#lastIndex) this.isDone = true;
-      if (this.isDone) return;
-      if (entry.term < this.#term) {
-        throw new Failure(`the archive mixes two clusters from entry ${entry.index} on`);
+/**
+ * Returns false when the log of the timeline ends before the entry `last`, and before the moment.
+ * @throws GapError when entries are missing, and later ones are there
+ */
+async function replayUpTo(
+  last: Index,
+  { extent, timeline }: RestorePlan,
+  replay: Replay,
+  snapshots: readonly SnapshotName[],
+): Promise<boolean> {
+  const hasEnded = (): boolean => replay.isAtMoment || replay.index >= last;
+  for (let inVain = 0; !hasEnded(); ) {
+    const before = replay.index;
+    const pieces = timeline.log((before + 1) as Index);
+    /** The first entry of a piece that does not follow the one before, or that a larger one has replaced. */
+    let unreached: Index | undefined;
+    for await (const [piece, run] of readAhead(pieces, readsAtOnce, (one) =>
+      timeline.readLog(one),
+    )) {
+      if (piece.last <= replay.index) continue;
+      if (run === undefined || piece.first > replay.index + 1) {
+        unreached = piece.first;
+        break;
       }
-      if (entry.term !== this.#term) this.#dropParts();
-      this.#applyOne(entry);
-      if (this.isDone) return;
-      this.index = entry.index;
-      this.#term = entry.term;
+      await replay.apply(run, last);
+      if (hasEnded()) return true;
     }
-  }
-
-  #applyOne(entry: Entry): void {
-    if (entry.type !== 'command') return;
-    const command = decodeCommand(entry.data);
-    switch (command.kind) {
-      case 'open':
-      case 'undo':
-      case 'checkpoint':
-        return;
-      case 'frames':
-      case 'part': {
-        const timeMs = Number(command.time);
-        // The time of a later part is later, too.
-        if (timeMs >= this.#limitMs) this.isDone = true;
-        else {
-          this.#applyPages(command);
-          this.timeMs = Math.max(timeMs, this.timeMs ?? 0);
-        }
-        return;
-      }
-      default:
-        unreachable(command);
+    inVain = replay.index === before ? inVain + 1 : 0;
+    if (unreached === undefined && (replay.index >= extent.index || inVain >= listsInVain)) {
+      return false;
     }
+    if (unreached !== undefined && inVain >= listsInVain) throw gapOf(replay, unreached, snapshots);
   }
-
-  #applyPages(command: CommandOf<'frames'> | CommandOf<'part'>): void {
-    const { name, pages } = command;
-    const database = this.#databases.open(name);
-    if (command.kind === 'frames') database.applyRemote(pages);
-    else {
-      database.applyPart(pages);
-      this.#unfinished.add(database);
-      if (!command.last) return;
-      database.applyParts();
-      this.#unfinished.delete(database);
-    }
-  }
-
-  /** A leader does not complete the transactions of the one before. */
-  #dropParts(): void {
-    for (const database of this.#unfinished) database.dropParts();
-    this.#unfinished.clear();
-  }
-
-  #refuseGap({ first }: LogName): never {
-    if (this.index === 0) {
-      throw new GapError('the archive begins later: `dqlited backup list` shows its moments');
-    }
-    const from = textOf(this.timeMs ?? 0);
-    // The log behind a gap is of use only from a snapshot on.
-    const next = this.#snapshots.find(({ index }) => index >= first - 1);
-    throw new GapError(
-      next === undefined
-        ? `the archive lacks what was written after ${from}: choose a moment before`
-        : `the archive lacks what was written between ${from} and ${textOf(next.timeMs)}: choose a moment before or after`,
-    );
-  }
+  return true;
 }
 
-/** A moment, as users write it. */
-export function textOf(timeMs: number): string {
-  return new Date(timeMs).toISOString();
+/** The log has ended. That is right only if nothing says that the timeline has, or had, more. */
+function refuseIfShort(
+  { beforeMs, extent, stretch, timeline }: RestorePlan,
+  replay: Replay,
+  snapshots: readonly SnapshotName[],
+): void {
+  const later = snapshots.find(({ index }) => index > replay.index);
+  if (later !== undefined || replay.index < extent.index) {
+    throw gapOf(replay, later?.index ?? extent.index, snapshots);
+  }
+  if (replay.index === 0) throw new Failure('the archive holds nothing yet');
+  const isLastStretch = stretch.last === Number.POSITIVE_INFINITY;
+  if (beforeMs === undefined || (isLastStretch && beforeMs <= extent.completeMs)) return;
+  const endMs = extent.completeMs || (replay.timeMs ?? 0);
+  throw new Failure(
+    `the archive ends at ${textOf(endMs)} in timeline ${numberOf(timeline.name)}: choose an earlier moment, or leave out --at for the newest state`,
+  );
+}
+
+/** @param resumes the first entry behind the gap */
+function gapOf(replay: Replay, resumes: Index, snapshots: readonly SnapshotName[]): GapError {
+  if (replay.index === 0) {
+    return new GapError('the archive begins later: `dqlited backup list` shows its moments', true);
+  }
+  const from = textOf(replay.timeMs ?? 0);
+  // The log behind a gap is of use only from a snapshot on.
+  const next = snapshots.find(({ index }) => index > replay.index && index >= resumes - 1);
+  return new GapError(
+    next === undefined
+      ? `the archive lacks what was written after ${from}: choose a moment before`
+      : `the archive lacks what was written between ${from} and ${textOf(next.timeMs)}: choose a moment before or after`,
+  );
+}
+
+/** Compares the databases with those that a server had after the same entry. */
+async function compare(
+  { timeline }: RestorePlan,
+  mark: MarkName,
+  databases: Databases,
+): Promise<void> {
+  const expected = await timeline.readDigests(mark);
+  const name = firstDifference(expected.databases, await databases.digests());
+  if (name === undefined) return;
+  throw new Failure(
+    `the database "${textOfName(name)}" in the archive is not the one that a server had at ${textOf(mark.timeMs)}: restore an earlier moment, or give --force to take it as it is`,
+  );
 }

@@ -2,12 +2,12 @@ import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
 import { timeOf } from '../protocol/commands.ts';
 import type { Snapshot } from '../raft/types.ts';
-import type { Archive } from './archive.ts';
+import type { Chain } from './chain.ts';
 import type { PackedPiece } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
+import type { TurnPlan } from './turn-plan.ts';
 
 export interface SnapshotUploadParts {
-  readonly archive: Archive;
   readonly source: LogSource;
   readonly clock: Clock;
   readonly wallClockMs: () => number;
@@ -23,12 +23,21 @@ const largestRatio = 2;
 const smallestLogBytes = 64 * 1024 ** 2;
 /** When the server has no new snapshot on its disk yet, this class looks again after this time. */
 const againMs = 10_000;
+/** The upload of a part is repeated so often, after this pause: a store may be busy for minutes, and a snapshot may take hours. */
+const uploadAttempts = 120;
+const uploadPauseMs = 5000;
 /** So many entries before a snapshot are searched for the time of the newest transaction in it. */
 const entriesForTime = 32;
 
 /** Brings snapshots into the archive. It takes those that the server has on its disk anyway. */
 export class SnapshotUpload {
+  /** A snapshot is on its way into the archive. */
+  isUploading = false;
+  /** Why the upload that is under way makes no progress. */
+  problem: string | undefined;
   readonly #parts: SnapshotUploadParts;
+  readonly #plan: TurnPlan;
+  #isOver = false;
   /** The last snapshot in the archive. */
   #last: { readonly index: Index; readonly storedBytes: number };
   readonly #pauseMs: number;
@@ -42,19 +51,22 @@ export class SnapshotUpload {
   #gapEnd: Index | undefined;
 
   /** This server begins to write. */
-  static async begin(parts: SnapshotUploadParts): Promise<SnapshotUpload> {
-    const newest = (await parts.archive.snapshots()).at(-1);
-    return new SnapshotUpload(parts, newest);
+  static async begin(parts: SnapshotUploadParts, plan: TurnPlan): Promise<SnapshotUpload> {
+    const newest = (await plan.timeline.snapshots()).at(-1);
+    return new SnapshotUpload(parts, plan, newest);
   }
 
   private constructor(
     parts: SnapshotUploadParts,
+    plan: TurnPlan,
     newest: { readonly index: Index; readonly timeMs: number } | undefined,
   ) {
     this.#parts = parts;
+    this.#plan = plan;
     this.#pauseMs = Math.min(longestMs, parts.keepMs * partOfKeep);
     this.#last = { index: newest?.index ?? (0 as Index), storedBytes: 0 };
-    this.#dueMs = (newest?.timeMs ?? parts.wallClockMs()) + this.#pauseMs;
+    this.#dueMs =
+      Math.min(newest?.timeMs ?? Number.POSITIVE_INFINITY, parts.wallClockMs()) + this.#pauseMs;
   }
 
   /** The log in the archive can be used up to its end. */
@@ -68,10 +80,10 @@ export class SnapshotUpload {
     this.#logBytes += bytes.length;
   }
 
-  /** The log has a gap. Returns the last entry of the snapshot that closes it. The log in the archive must go on behind it. */
+  /** The log has a gap. Returns the last entry of the snapshot that closes it. The log in the archive must go on behind it. 0: the log of this server is whole. */
   async closeGap(): Promise<Index> {
     const snapshot = await this.#parts.source.openSnapshot();
-    if (snapshot === undefined) throw new Error('the log of this server has no beginning');
+    if (snapshot === undefined) return 0 as Index;
     snapshot.data.release();
     this.#gapEnd = snapshot.meta.index;
     return snapshot.meta.index;
@@ -87,10 +99,20 @@ export class SnapshotUpload {
     }
     const snapshot = await source.openSnapshot();
     try {
+      this.isUploading = true;
       if (snapshot && this.#isUseful(snapshot.meta.index)) await this.#store(snapshot);
+    } catch (error) {
+      if (!this.#isOver) throw error;
     } finally {
+      this.isUploading = false;
+      this.problem = undefined;
       snapshot?.data.release();
     }
+  }
+
+  /** This server writes no more: an upload that is under way ends. */
+  end(): void {
+    this.#isOver = true;
   }
 
   /**
@@ -98,7 +120,11 @@ export class SnapshotUpload {
    * that log is lost, the snapshot must come from behind the gap.
    */
   #isUseful(index: Index): boolean {
-    if (this.#gapEnd !== undefined) return index >= this.#gapEnd;
+    if (this.#gapEnd !== undefined) {
+      // The chain up to a later snapshot is known when the log has reached it.
+      const isReached = this.#plan.chain === undefined || index <= this.#logEnd;
+      return index === this.#gapEnd || (index > this.#gapEnd && isReached);
+    }
     return index > this.#last.index && index <= this.#logEnd;
   }
 
@@ -108,16 +134,45 @@ export class SnapshotUpload {
   }
 
   async #store({ data, meta }: Snapshot): Promise<void> {
-    const { archive, wallClockMs } = this.#parts;
+    const { wallClockMs } = this.#parts;
     const timeMs = (await this.#timeAt(meta.index)) ?? wallClockMs();
     const before = this.#logBytes;
-    const name = { index: meta.index, timeMs };
-    const storedBytes = await archive.writeSnapshot(name, data.chunks(), wallClockMs());
+    const at = { index: meta.index, timeMs, chain: await this.#chainAt(meta.index) };
+    const storedBytes = await this.#plan.timeline.writeSnapshot(
+      at,
+      data.chunks(),
+      wallClockMs(),
+      (upload) => this.#persist(upload),
+    );
     this.#last = { index: meta.index, storedBytes };
     this.#dueMs = wallClockMs() + this.#pauseMs;
     this.#logBytes -= before;
     // The log may have lost more meanwhile.
     if (this.#gapEnd !== undefined && this.#gapEnd <= meta.index) this.#gapEnd = undefined;
+  }
+
+  /** Undefined: the timeline has format 1. */
+  async #chainAt(index: Index): Promise<Chain | undefined> {
+    const { chain: first, timeline } = this.#plan;
+    if (first === undefined || index === this.#gapEnd) return first;
+    const chain = await timeline.chainAt(index);
+    if (chain === undefined) throw new Error(`entry ${index} is missing in the archive`);
+    return chain;
+  }
+
+  async #persist(upload: () => Promise<void>): Promise<void> {
+    for (let attempt = 1; !this.#isOver; attempt++) {
+      try {
+        await upload();
+        this.problem = undefined;
+        return;
+      } catch (error) {
+        if (attempt >= uploadAttempts) throw error;
+        this.problem = (error as Error).message;
+      }
+      await new Promise<void>((resolve) => void this.#parts.clock.after(uploadPauseMs, resolve));
+    }
+    throw new Error('another turn has begun');
   }
 
   /** The time of the newest transaction up to an entry. Undefined: the log of this server does not tell. */

@@ -1,99 +1,127 @@
 import { Failure } from '../base/errors.ts';
-import type { Index } from '../base/ids.ts';
-import type { ArchiveEnd } from './archive.ts';
+import type { Index, Instant } from '../base/ids.ts';
 import type { ArchiveWriterParts } from './archive-writer.ts';
+import { DigestUpload } from './digest-upload.ts';
 import { type CollectorPace, LogCollector, type PackedPiece } from './log-collector.ts';
 import { PieceMerger } from './piece-merger.ts';
 import { SnapshotUpload } from './snapshot-upload.ts';
-import { holderOf } from './writer-lease.ts';
+import type { TurnPlan } from './turn-plan.ts';
+import type { Proof } from './writer-lease.ts';
 
 /** Pieces that wait for the archive may take this much memory. Then the log is read no further. */
 const maxWaitingBytes = 64 * 1024 ** 2;
+/** So many answers of the leader are kept while the archive is behind. */
+const maxHeard = 600;
+
+/** Everything that was acknowledged before a moment has at most this index. */
+interface Heard {
+  readonly index: Index;
+  readonly beforeMs: number;
+  /** The same moment on the monotonic clock. */
+  readonly before: Instant;
+}
 
 /**
- * What a server does for the archive from the moment at which it begins to write until another server does. It reads the committed
+ * What a server does for one timeline, from the moment at which it begins to write until another server does. It reads the committed
  * log as a follower does, packs it into pieces, and stores them in their order: when a piece is in the archive, all earlier ones are.
  */
 export class WritingTurn {
+  readonly plan: TurnPlan;
   readonly #parts: ArchiveWriterParts;
   readonly #collector: LogCollector;
   readonly #snapshots: SnapshotUpload;
+  readonly #digests: DigestUpload;
   readonly #merger: PieceMerger;
+  readonly #beganAt: Instant;
   readonly #waiting: PackedPiece[] = [];
   #waitingBytes = 0;
   /** The newest entry in the archive. */
   #stored: Index;
-  /** Everything that was acknowledged before `beforeMs` has at most this index. */
-  #heard: { readonly index: Index; readonly beforeMs: number } | undefined;
-  #completeMs: number;
+  /** The store has given back a piece that it took. */
+  #isStoreProven = false;
+  /** The answers that the archive has not reached yet, the oldest first. */
+  readonly #heard: Heard[] = [];
+  /** The newest answer that it has reached. */
+  #reached: Heard | undefined;
+  #isPublished: boolean;
+  /** The log of this server has lost entries that the timeline lacks. */
+  #hasGap = false;
   #isOver = false;
 
-  /** Goes on where the archive ends. Undefined: this server does not have the last entry of the archive yet. */
   static async begin(
     parts: ArchiveWriterParts,
     pace: CollectorPace,
-  ): Promise<WritingTurn | undefined> {
-    const { archive, source } = parts;
-    const end = await archive.end();
-    if (end.piece !== undefined) {
-      const { entries } = await source.read(end.index, 0);
-      if (entries?.length === 0) return undefined;
-      const last = (await archive.readLog(end.piece))?.at(-1);
-      if (entries !== undefined && last !== undefined && entries[0]?.term !== last.term) {
-        throw new Failure(
-          'the archive holds another history of this cluster, whose data directories were replaced by older ones: name an empty place with --backup-to',
-        );
-      }
-    }
-    const snapshots = await SnapshotUpload.begin(parts);
-    // What the writer before has proved stays true.
-    const completeMs = (await holderOf(archive))?.completeMs ?? 0;
-    return new WritingTurn(parts, pace, end, snapshots, completeMs);
+    plan: TurnPlan,
+  ): Promise<WritingTurn> {
+    const turn = new WritingTurn(parts, pace, plan, await SnapshotUpload.begin(parts, plan));
+    if (plan.start !== undefined) await turn.#skipToSnapshot();
+    return turn;
   }
 
   private constructor(
     parts: ArchiveWriterParts,
     pace: CollectorPace,
-    end: ArchiveEnd,
+    plan: TurnPlan,
     snapshots: SnapshotUpload,
-    completeMs: number,
   ) {
+    this.plan = plan;
     this.#parts = parts;
-    this.#stored = end.index;
-    this.#completeMs = completeMs;
+    this.#beganAt = parts.clock.now();
+    this.#stored = plan.after.index;
+    this.#isPublished = plan.start === undefined;
     this.#snapshots = snapshots;
-    this.#collector = new LogCollector({ ...parts, pace, after: end });
-    this.#merger = new PieceMerger(parts.archive);
+    this.#digests = new DigestUpload(parts, plan.timeline);
+    this.#collector = new LogCollector(parts, pace, plan);
+    this.#merger = new PieceMerger(plan.timeline);
   }
 
-  /** Everything that was acknowledged before this time is in the archive. Undefined: not known yet. */
-  get completeMs(): number | undefined {
-    return this.#completeMs || undefined;
+  /** How far the timeline is complete. Undefined: not known yet. */
+  get proof(): Proof | undefined {
+    if (this.#reached === undefined || !this.#isPublished) return undefined;
+    const { before, beforeMs, index } = this.#reached;
+    return { timeline: this.plan.timeline.name, index, completeMs: beforeMs, completeAt: before };
+  }
+
+  /** Why a snapshot that is on its way makes no progress. */
+  get problem(): string | undefined {
+    return this.#snapshots.problem;
+  }
+
+  /** A restore can find the timeline. */
+  get isPublished(): boolean {
+    return this.#isPublished;
+  }
+
+  /** The timeline has all that this server can add to it, and another one must follow. */
+  get isExhausted(): boolean {
+    if (!this.#hasGap || this.#waiting.length > 0 || this.#snapshots.isUploading) return false;
+    return this.#isPublished || !this.#snapshots.complete;
   }
 
   /** Finds out how far the log of the cluster is: this server may be behind, and nobody may write for a long time. */
   async confirm(): Promise<void> {
     const { clock, latencyMs, newestEntry, wallClockMs } = this.#parts;
-    const beforeMs = wallClockMs();
+    const [before, beforeMs] = [clock.now(), wallClockMs()];
     const index = await newestEntry().catch(() => undefined);
     const { latest } = this.#collector;
     if (index !== undefined) {
-      this.#heard = { index, beforeMs };
+      this.#hear({ index, beforeMs, before });
     } else if (latest !== undefined) {
-      const knownMs = wallClockMs() - (clock.now() - latest.knownAt);
-      const lateMs = latest.leads ? 0 : latencyMs;
-      this.#heard = { index: latest.commitIndex, beforeMs: Math.floor(knownMs) - lateMs };
+      const known = (latest.knownAt - (latest.leads ? 0 : latencyMs)) as Instant;
+      const knownMs = Math.floor(beforeMs - (before - known));
+      this.#hear({ index: latest.commitIndex, beforeMs: knownMs, before: known });
     }
-    this.#advance();
   }
 
   /** Collects what the log has by now. @param last packs also what could wait for more */
   async collect(last: boolean): Promise<void> {
     do {
-      if (this.#isOver || this.#waitingBytes >= maxWaitingBytes) return;
+      if (this.#isOver || this.#hasGap || this.#waitingBytes >= maxWaitingBytes) return;
       const piece = await this.#collector.collect(last);
       if (piece === 'gap') {
-        this.#collector.skipTo(((await this.#snapshots.closeGap()) + 1) as Index);
+        // Without a chain, a timeline goes on behind a gap.
+        if (this.plan.chain === undefined) await this.#skipToSnapshot();
+        else this.#hasGap = true;
       } else if (piece !== undefined) {
         this.#waiting.push(piece);
         this.#waitingBytes += piece.bytes.length;
@@ -103,20 +131,44 @@ export class WritingTurn {
 
   /** Stores the pieces that wait, one after the other. */
   async store(): Promise<void> {
+    const { timeline } = this.plan;
     for (let piece = this.#waiting[0]; piece && !this.#isOver; piece = this.#waiting[0]) {
-      await this.#parts.archive.store.put(piece.name, piece.bytes);
+      // A restore must never meet a jump of which it has not heard.
+      for (const jump of piece.jumps) await timeline.writeJump(jump);
+      await timeline.writeLog(piece, piece.bytes);
+      if (!this.#isStoreProven && (await timeline.readLog(piece)) === undefined) {
+        throw new Failure('the store takes objects, and does not give them back');
+      }
+      this.#isStoreProven = true;
       this.#waiting.shift();
       this.#waitingBytes -= piece.bytes.length;
       this.#stored = piece.last;
       this.#snapshots.stored(piece);
       this.#merger.stored(piece);
-      this.#advance(piece.proposedMs);
+      this.#advance();
     }
+  }
+
+  /** Lets restores find a new timeline, when it has caught up. Call it only when the lease names the timeline. */
+  async publish(): Promise<void> {
+    const { start, timeline } = this.plan;
+    if (this.#isOver || this.#isPublished || start === undefined) return;
+    const hasAll = this.#hasGap && this.#waiting.length === 0 && this.#snapshots.complete;
+    if (this.#reached === undefined && !hasAll) return;
+    await timeline.publish(start);
+    this.#isPublished = true;
   }
 
   /** Stores a snapshot if one is due. */
   async keepSnapshots(): Promise<void> {
-    if (!this.#isOver) await this.#snapshots.keep();
+    if (this.#isOver) return;
+    await this.#snapshots.keep();
+    this.#advance();
+  }
+
+  /** Stores digests of the databases if they are due. */
+  async keepDigests(): Promise<void> {
+    if (!this.#isOver && this.plan.chain !== undefined) await this.#digests.keep(this.#stored);
   }
 
   /** Joins small pieces that are in the archive. */
@@ -124,15 +176,37 @@ export class WritingTurn {
     if (!this.#isOver) await this.#merger.merge();
   }
 
-  /** Another server writes now. */
-  end(): void {
-    this.#isOver = true;
+  /** Gives up a snapshot that is on its way: the server stops. */
+  endSnapshots(): void {
+    this.#snapshots.end();
   }
 
-  /** @param provenMs everything that was acknowledged before this time is in the log of the archive */
-  #advance(provenMs = 0): void {
+  /** This server writes no more to the timeline. */
+  end(): void {
+    this.#isOver = true;
+    this.#snapshots.end();
+  }
+
+  /** Goes on behind the newest snapshot of this server, which has to come into the archive. */
+  async #skipToSnapshot(): Promise<void> {
+    const index = await this.#snapshots.closeGap();
+    this.#collector.skipTo((index + 1) as Index);
+    if (this.#waiting.length === 0) this.#stored = index;
+  }
+
+  #hear(heard: Heard): void {
+    // The writer before may have proved more than an older answer does.
+    if (heard.before < this.#beganAt) return;
+    if (this.#heard.length >= maxHeard) this.#heard.pop();
+    this.#heard.push(heard);
+    this.#advance();
+  }
+
+  #advance(): void {
     if (!this.#snapshots.complete) return;
-    const heardMs = this.#heard && this.#stored >= this.#heard.index ? this.#heard.beforeMs : 0;
-    this.#completeMs = Math.max(this.#completeMs, provenMs, heardMs);
+    while ((this.#heard[0]?.index ?? Number.POSITIVE_INFINITY) <= this.#stored) {
+      const heard = this.#heard.shift();
+      if (heard && heard.before >= (this.#reached?.before ?? heard.before)) this.#reached = heard;
+    }
   }
 }

@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import type { ArchivePlace } from '../archive/place.ts';
 import { backupSettings } from '../server/settings/backup-settings.ts';
 import { variableOf } from '../server/settings/options.ts';
+import { integer } from '../server/settings/setting-kinds.ts';
 import { parsePath, parserOf } from './shared-options.ts';
 import { say, type Terminal } from './terminal.ts';
 
@@ -29,6 +30,12 @@ export function withArchive(command: Command): Command {
       .addOption(from.makeOptionMandatory())
       .option('--cluster <NAME>', 'the cluster, if the archive has several'),
   );
+}
+
+/** The option `--timeline`. */
+export function timelineOption(otherwise: string): Option {
+  const doc = `the timeline, as \`dqlited backup list\` shows it (default: ${otherwise})`;
+  return new Option('--timeline <N>', doc).argParser(parserOf(integer('N', 1, 999_999)));
 }
 
 /** An option for the place of an archive. Its default is the variable of the server. */

@@ -8,7 +8,7 @@ import { isLocal } from '../base/address.ts';
 import { UsageError } from '../base/errors.ts';
 import type { RestoreRequest } from '../server/offline/restoration.ts';
 import { settings, variableOf } from '../server/settings/options.ts';
-import { type ArchiveOptions, placeOf, withArchive } from './archive-options.ts';
+import { type ArchiveOptions, placeOf, timelineOption, withArchive } from './archive-options.ts';
 import { exitCode } from './failure.ts';
 import { importFile, importTimeoutMs } from './import.ts';
 import { parseMoment } from './moment.ts';
@@ -20,6 +20,8 @@ interface RestoreOptions extends ArchiveOptions, ServersOptions {
   readonly as?: string;
   readonly at?: number;
   readonly database?: string;
+  readonly timeline?: number;
+  readonly force?: boolean;
 }
 
 /** Adds `dqlited restore`: brings back databases from an archive, as they were at any moment. */
@@ -32,6 +34,11 @@ export function addRestoreCommand(program: Command, terminal: Terminal): void {
       '--at <TIME>',
       'the moment, like "2026-12-17 14:03" or "10 minutes ago" (default: the newest state)',
       (text) => parseMoment(text, Date.now()),
+    )
+    .addOption(timelineOption('the newest, or the one that was current at --at'))
+    .option(
+      '--force',
+      "go on when the pages differ from a server's digests, or the moment exists twice",
     )
     .option('--database <NAME>', 'the database to restore (default: all, for a new server)')
     .option('--as <NAME>', 'load it into the running cluster, as the database NAME')
@@ -118,7 +125,8 @@ async function restoreAs(
   try {
     const path = join(directory, 'database');
     const restored = await restoreOne(terminal, path, database, options);
-    await importFile(terminal, name, path, options);
+    // A schema that was in the cluster must come back, whatever it needs.
+    await importFile(terminal, name, path, { ...options, force: true });
     say(terminal, `restored ${database} as ${name}${newestIn(restored)}`);
   } finally {
     remove();
@@ -126,12 +134,15 @@ async function restoreAs(
   }
 }
 
-function newestIn({ timeMs }: Restored): string {
-  return timeMs === undefined ? '' : `, with everything up to ${new Date(timeMs).toISOString()}`;
+function newestIn({ timeline, timeMs }: Restored): string {
+  const from = timeline > 1 ? ` from timeline ${timeline}` : '';
+  if (timeMs === undefined) return from;
+  return `${from}, with everything up to ${new Date(timeMs).toISOString()}`;
 }
 
 function requestOf(options: RestoreOptions, terminal: Terminal): RestoreRequest {
-  return { place: placeOf(options, terminal), cluster: options.cluster, beforeMs: options.at };
+  const { at: beforeMs, cluster, force, timeline } = options;
+  return { place: placeOf(options, terminal), cluster, beforeMs, timeline, force };
 }
 
 /** Ctrl-C ends the process, which removes its temporary files then. */

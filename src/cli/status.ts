@@ -123,11 +123,12 @@ function filesText({ scrub }: AnyStatus): string | undefined {
 /** `LAGS` is in capitals because the operator must do something about it. */
 function archiveText({ archive }: AnyStatus): string | undefined {
   if (archive === undefined) return undefined;
-  const { ageMs, lags, problem, to, writer } = archive;
+  const { ageMs, lags, problem, timeline = 1, to, writer } = archive;
   const age = ageMs === undefined ? 'age not known yet' : `${duration(ageMs)} old`;
   const by = writer === undefined ? 'no server writes it' : `written by ${writer}`;
+  const line = timeline > 1 ? `, timeline ${timeline}` : '';
   const why = problem === undefined ? '' : `; ${problem}`;
-  return `${lags ? 'LAGS: ' : ''}${to}, ${age}, ${by}${why}`;
+  return `${lags ? 'LAGS: ' : ''}${to}, ${age}, ${by}${line}${why}`;
 }
 
 /** How long clients and other servers had to wait because a thread was busy. */

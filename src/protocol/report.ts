@@ -21,6 +21,9 @@ export interface Founding {
  */
 export const knownFormats = 1;
 
+/** The newest format of archives that this version can continue. A cluster begins it when all members can. */
+export const knownArchiveFormat = 2;
+
 /**
  * What a server tells other servers about itself. It travels as JSON, so that a later version can add fields: a server
  * ignores fields that it does not know.
@@ -49,6 +52,8 @@ export interface Report {
   readonly member?: MemberReport | undefined;
   /** See `knownFormats`. Undefined: an older version. */
   readonly formats?: number | undefined;
+  /** See `knownArchiveFormat`. Undefined: a version that knows only format 1. */
+  readonly archiveFormat?: number | undefined;
   /** Why it does not take part in the founding that the question proposed. */
   readonly refuses?: string | undefined;
 }
@@ -99,6 +104,7 @@ export function readReport(text: string): Report {
     newCluster: found.newCluster === true,
     ...(found.isWitness === true && { isWitness: true }),
     formats: typeof found.formats === 'number' ? found.formats : undefined,
+    archiveFormat: typeof found.archiveFormat === 'number' ? found.archiveFormat : undefined,
     refuses: optionalText(found.refuses),
     member: found.member === undefined ? undefined : memberReportOf(found.member),
   };

@@ -373,6 +373,7 @@ export class Daemon {
     await entry.enter(this.#stopping.signal);
     await place.untilSettled();
     this.#archive = startArchive({
+      machine: this.#built.machine,
       ...{ config, identity, cluster: entry.cluster, log: this.#built.log, logger },
       ...{ consensus: raft.consensus, dial, signal: this.#stopping.signal },
     });

@@ -1,14 +1,22 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Dial } from '../../packages/client/src/socket.ts';
+import { reportOf } from '../admin/cluster.ts';
 import { readKey } from '../archive/place.ts';
+import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Consensus } from '../gateway/ports/consensus.ts';
+import { knownArchiveFormat } from '../protocol/report.ts';
+import type { SqlStateMachine } from '../sql/state-machine.ts';
 import type { Identity } from '../storage/app-files.ts';
 import type { ArchiveThreadData } from './backup/archive-messages.ts';
 import { ArchiveThread } from './backup/archive-thread.ts';
+import { DatabaseDigests } from './backup/database-digests.ts';
 import { NewestEntryQuestions } from './members/newest-entry.ts';
 import { nodeClock } from './process/node-clock.ts';
 import type { Config } from './settings/config.ts';
+
+/** How long a member may take to tell its format. */
+const reportTimeoutMs = 2000;
 
 /** What a server needs to take part in writing the archive. */
 export interface ArchiveParts {
@@ -19,6 +27,7 @@ export interface ArchiveParts {
   /** The way to the committed log. Undefined: there is no archive. */
   readonly log: MessagePort | undefined;
   readonly consensus: Pick<Consensus, 'latest'>;
+  readonly machine: SqlStateMachine;
   /** Connects to other servers. */
   readonly dial: Dial;
   /** Aborted when this server stops. */
@@ -42,8 +51,24 @@ export function startArchive(parts: ArchiveParts): ArchiveThread | undefined {
   if (data === undefined) return undefined;
   // Its connection is its own: clients' reads ask the leader, too, and must not wait.
   const questions = new NewestEntryQuestions(parts);
-  const newestEntry = async () => (await questions.ask()).index;
-  return new ArchiveThread(data, newestEntry, nodeClock, parts.logger);
+  const digests = new DatabaseDigests(parts.machine, nodeClock, parts.signal);
+  const answers = {
+    newestEntry: async () => (await questions.ask()).index,
+    membersKnowFormat: () => membersKnowFormat(parts),
+    digestDatabases: async () =>
+      parts.config.fingerprintInterval > 0 ? digests.take() : undefined,
+  };
+  return new ArchiveThread(data, answers, nodeClock, parts.logger);
+}
+
+/** A member that does not answer may be an old one. */
+async function membersKnowFormat({ consensus, dial, identity }: ArchiveParts): Promise<boolean> {
+  const signal = AbortSignal.timeout(reportTimeoutMs);
+  const others = consensus.latest.configuration.servers.filter(({ id }) => id !== identity.id);
+  const reports = await Promise.all(
+    others.map(({ address }) => reportOf(address, undefined, signal, dial).catch(() => undefined)),
+  );
+  return reports.every((report) => (report?.archiveFormat ?? 1) >= knownArchiveFormat);
 }
 
 /** The settings of the archive thread. */
@@ -68,6 +93,7 @@ function threadData({
     // C servers and older versions have founded the cluster.
     cluster: cluster ?? 'unnamed',
     self: { server: String(identity.id), address: identity.address },
+    startedAt: (nodeClock.now() - performance.now()) as Instant,
     intervalMs: backupInterval,
     keepMs: backupKeep,
     latencyMs: config.networkLatency,

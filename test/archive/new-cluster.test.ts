@@ -60,11 +60,7 @@ t.test('a restored server serves other machines only with TLS or --insecure', ci
   const old = await daemonFor(t, ['--backup-to', place.to, '--backup-interval', '100']);
   await dqlited(['sql', '--servers', old.address, 'app', 'CREATE TABLE private (v)']);
   await until(
-    () =>
-      restoredFiles(t, place).then(
-        (files) => files.has('app'),
-        () => false,
-      ),
+    async () => (await restoredFiles(t, place)).has('app'),
     () => 'the archive has the write',
   );
   const directory = join(await temporaryDirectory(t), 'new');

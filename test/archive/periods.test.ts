@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import t from 'tap';
 import { Archive } from '../../src/archive/archive.ts';
-import { logName } from '../../src/archive/names.ts';
+import { firstTimeline } from '../../src/archive/names.ts';
 import { periodsOf } from '../../src/archive/periods.ts';
 import { restore } from '../../src/archive/restore.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
@@ -30,14 +30,17 @@ async function archiveOf(transactions: number): Promise<Archive> {
   ];
   const timeMs = firstMs + (transactions - 1) * minute;
   const piece = { first: 1 as Index, last: (transactions + 1) as Index, timeMs };
-  await archive.store.put(logName('cluster', piece), await archive.packLog(entries));
+  const timeline = archive.timeline(firstTimeline);
+  await timeline.writeLog(piece, await timeline.packLog({ entries }));
   return archive;
 }
 
 t.test('a log in one piece covers the time from its first transaction on', async (t) => {
   const archive = await archiveOf(5);
   const untilMs = firstMs + 4 * minute;
-  t.strictSame(await periodsOf(archive), [{ fromMs: firstMs, untilMs, snapshots: 0 }]);
+  t.strictSame(await periodsOf(archive.timeline(firstTimeline), 0), [
+    { fromMs: firstMs, untilMs, snapshots: 0 },
+  ]);
 });
 
 t.test('a moment in a gap is refused, with the moments that can be restored', async (t) => {
@@ -47,13 +50,14 @@ t.test('a moment in a gap is refused, with the moments that can be restored', as
     ...{ type: 'barrier', data: Buffer.alloc(8) },
   };
   const piece = { first: barrier.index, last: barrier.index, timeMs: firstMs + 5 * minute };
-  await archive.store.put(logName('cluster', piece), await archive.packLog([barrier]));
+  const timeline = archive.timeline(firstTimeline);
+  await timeline.writeLog(piece, await timeline.packLog({ entries: [barrier] }));
   const database = { applyRemote() {}, applyPart() {}, applyParts() {}, dropParts() {} };
   const restoreGap = () =>
     restore(archive, { beforeMs: firstMs + 3 * minute }, { open: () => database }, hurriedClock);
   await t.rejects(restoreGap(), /after 2026-01-01T00:01:00.000Z: choose a moment before$/);
 
   const snapshot = { index: 12 as Index, timeMs: firstMs + 7 * minute };
-  await archive.writeSnapshot(snapshot, Readable.from([]), snapshot.timeMs);
+  await timeline.writeSnapshot(snapshot, Readable.from([]), snapshot.timeMs, (put) => put());
   await t.rejects(restoreGap(), /between 2026-01-01T00:01:00.000Z and 2026-01-01T00:07:00.000Z/);
 });

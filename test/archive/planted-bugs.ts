@@ -6,20 +6,18 @@ interface ArchiveBug extends PlantedBug {
   readonly seed: number;
 }
 
+const storeMerged =
+  '    await timeline.writeLog({ first: first.first, last: last.last, timeMs: last.timeMs }, bytes);\n';
+const removeSmall =
+  '      await Promise.all(some.map((piece) => timeline.removeLog(piece)));\n    }\n';
+
 /** Bugs that the tests with the simulated bucket find. */
 export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
   'small pieces are removed before the large one is stored': {
     file: 'src/archive/piece-merger.ts',
     patches: [
-      {
-        find: '    await store.put(name, await this.#archive.packLog(pieces.flat()));\n',
-        replace: '',
-      },
-      {
-        find: '      await Promise.all(some.map((piece) => store.remove(piece.name)));\n    }\n',
-        replace:
-          '      await Promise.all(some.map((piece) => store.remove(piece.name)));\n    }\n    await store.put(name, await this.#archive.packLog(pieces.flat()));\n',
-      },
+      { find: storeMerged, replace: '' },
+      { find: removeSmall, replace: removeSmall + storeMerged },
     ],
     why: 'a server that dies in between leaves a gap in the log',
     test: 'deaths',
@@ -29,13 +27,9 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     file: 'src/archive/writing-turn.ts',
     patches: [
       {
-        find: '      await this.#parts.archive.store.put(piece.name, piece.bytes);\n',
-        replace: '',
-      },
-      {
-        find: '      this.#advance(piece.proposedMs);\n',
+        find: '      await timeline.writeLog(piece, piece.bytes);\n',
         replace:
-          '      this.#advance(piece.proposedMs);\n      await this.#parts.archive.store.put(piece.name, piece.bytes);\n',
+          '      this.#stored = piece.last;\n      this.#advance();\n      await timeline.writeLog(piece, piece.bytes);\n',
       },
     ],
     why: 'the servers call the archive newer than it is',
@@ -46,36 +40,46 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     file: 'src/archive/writing-turn.ts',
     patches: [
       {
-        find: '      this.#heard = { index, beforeMs };\n',
-        replace: '      this.#heard = { index, beforeMs: wallClockMs() };\n',
+        find: '      this.#hear({ index, beforeMs, before });\n',
+        replace: '      this.#hear({ index, beforeMs: wallClockMs(), before: clock.now() });\n',
       },
     ],
     why: 'what was written while the answer was on its way counts as archived',
     test: 'simulation',
-    seed: 4,
+    seed: 6,
   },
   'the log is removed up to the newest snapshot': {
     file: 'src/archive/expiry.ts',
     patches: [
       {
-        find: 'if (piece.last > oldest.index) break;',
+        find: 'if (piece.last >= oldest.index) break;',
         replace: 'if (piece.last > (snapshots.at(-1)?.index ?? 0)) break;',
       },
     ],
     why: 'moments that should be kept are lost',
     test: 'simulation',
-    seed: 5,
+    seed: 1,
   },
-  'a server takes the lease back with what it knew before': {
-    file: 'src/archive/writer-lease.ts',
+  'a server continues a timeline whose end it has not compared': {
+    file: 'src/archive/continuity.ts',
+    patches: [
+      { find: "    if (!areEqual(own, theirs)) return 'diverged';\n", replace: '' },
+      { find: "return 'behind';", replace: "return 'continues';" },
+    ],
+    why: 'after directories came back from a copy, a restore mixes two histories',
+    test: 'simulation',
+    seed: 11,
+  },
+  'jumps of the clock are not stored': {
+    file: 'src/archive/writing-turn.ts',
     patches: [
       {
-        find: '    if (wasHeld && this.#holder?.server !== this.#self.server) return;\n',
+        find: '      for (const jump of piece.jumps) await timeline.writeJump(jump);\n',
         replace: '',
       },
     ],
-    why: 'the archive counts as older again than another server has said',
+    why: 'a restore ends at the first time from the future',
     test: 'simulation',
-    seed: 126351,
+    seed: 4,
   },
 };

@@ -78,10 +78,11 @@ for path in sorted((cluster / "snapshots").glob("*"), reverse=True):
 done = False
 for path in sorted((cluster / "log").iterdir()):
     data = unpack(path)
-    first, count = struct.unpack_from("<QQ", data, 8)
-    at = 24 + 16 * count
+    version, first, count = struct.unpack_from("<QQQ", data, 0)
+    head = 24 if version == 1 else 40
+    at = head + 16 * count
     for i in range(count):
-        _, kind, size = struct.unpack_from("<QII", data, 24 + 16 * i)
+        _, kind, size = struct.unpack_from("<QII", data, head + 16 * i)
         if first + i == index + 1 and not done:
             done = kind == 1 and not apply(pages, data[at : at + size])
             index += 1

@@ -25,6 +25,11 @@ export async function restoredFiles(
   try {
     await restore(await findArchive(place, undefined), { beforeMs }, files, hurriedClock);
     return new Map([...files.existing].map(([name, { path }]) => [name, path]));
+  } catch (error) {
+    // Tests wait for the newest state while the archive begins.
+    const isEmpty = /there is no archive|holds nothing yet/.test(error.message);
+    if (isEmpty && beforeMs === undefined) return new Map();
+    throw error;
   } finally {
     files.close();
   }

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { fenceIndex } from '../../src/archive/names.ts';
 import type { ObjectStore, StoredObject } from '../../src/archive/object-store.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
@@ -67,7 +68,7 @@ export class SimulatedBucket {
         ask(stepOf('put', name), () => {
           objects.set(name, bytes);
           const [, last = 0] = /\/(?:log\/\d+-|snapshots\/)(\d+)-/.exec(name) ?? [];
-          this.lastEntry = Math.max(this.lastEntry, Number(last));
+          if (Number(last) < fenceIndex) this.lastEntry = Math.max(this.lastEntry, Number(last));
         }),
       replace,
       remove: (name) => ask(stepOf('remove', name), () => void objects.delete(name)),
@@ -121,7 +122,7 @@ export class SimulatedBucket {
 }
 
 function stepOf(request: 'list' | 'get' | 'put' | 'replace' | 'remove', name: string): Step {
-  const [, folder = ''] = name.split('/');
+  const [, folder = ''] = name.replace(/timelines\/[^/]+\//, '').split('/');
   return `${request} ${folder}`;
 }
 

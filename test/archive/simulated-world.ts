@@ -1,21 +1,14 @@
 import { Archive } from '../../src/archive/archive.ts';
 import { ArchiveWriter } from '../../src/archive/archive-writer.ts';
-import { restore } from '../../src/archive/restore.ts';
-import { type Holder, holderOf } from '../../src/archive/writer-lease.ts';
+import { decodeHolder } from '../../src/archive/holder.ts';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Index } from '../../src/base/ids.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { takeTurns } from '../sim/turns.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
-import { hurriedClock } from '../support/hurried-clock.ts';
-import { type BucketClient, reader, SimulatedBucket, type Step } from './simulated-bucket.ts';
-import {
-  SimulatedLog,
-  SimulatedMember,
-  type Write,
-  wallStartMs,
-  writerOfPage,
-} from './simulated-cluster.ts';
+import { type BucketClient, SimulatedBucket, type Step } from './simulated-bucket.ts';
+import { SimulatedLog, SimulatedMember, type Write, wallStartMs } from './simulated-cluster.ts';
+import { type Findings, RestoreCheck } from './simulated-restores.ts';
 
 const minute = 60_000;
 const latencyMs = 50;
@@ -31,27 +24,22 @@ interface Life extends BucketClient {
   frozenUntil: number;
 }
 
-/** What the seeds have shown, beside that nothing is wrong. */
-export interface Findings {
-  restored: number;
-  /** Moments of which the log was lost because the bucket was away for too long. */
-  lost: number;
-}
-
 /** Instead of chance: nothing fails but for one server, which dies at one of its requests to the bucket. */
 export interface Plan {
   deathAt(step: Step): 'before' | 'after' | undefined;
 }
 
 /**
- * What a world looks for, by its seed: every fourth one has clients that write now and then while the leader answers slowly, and every fourth one
- * removes old objects all the time. Nothing fails in these. In the others everything fails.
+ * What a world looks for, by its seed. `answers`: clients write now and then while the leader answers slowly. `expiry`: old objects are
+ * removed all the time. Nothing fails in these two. In the others everything fails; in `clocks` wall clocks jump, too, and in `copies`
+ * the directories of the cluster and of the archive come back from copies.
  */
-const aims = ['answers', 'expiry', undefined, undefined] as const;
+const aims = ['answers', 'expiry', undefined, undefined, 'clocks', 'copies'] as const;
+const hour = 60 * minute;
 
 /** Three servers of a simulated cluster write one archive into a simulated bucket. Everything fails now and then. */
 export class SimulatedWorld {
-  readonly findings: Findings = { restored: 0, lost: 0 };
+  readonly findings: Findings = { restored: 0, lost: 0, damageRefused: 0, timelines: 0 };
   readonly #clock = new VirtualClock();
   readonly #random: Random;
   readonly #bucket: SimulatedBucket;
@@ -69,6 +57,10 @@ export class SimulatedWorld {
   readonly #isAtomic: boolean;
   readonly #isPlanned: boolean = false;
   readonly #aim: (typeof aims)[number];
+  /** By how much the clock of each server is wrong. */
+  readonly #clockErrorsMs = [0, 0, 0];
+  /** Until this instant a member knows only format 1. */
+  readonly #oldUntil: number;
   /** Everything before this time was said to be in the bucket. */
   #claimedMs = 0;
   #problem: string | undefined;
@@ -83,16 +75,16 @@ export class SimulatedWorld {
     this.#bucket = new SimulatedBucket(this.#clock, this.#random, this.#isAtomic);
     this.#log = new SimulatedLog(this.#clock, this.#random);
     this.#aim = plan === undefined ? aims[seed % aims.length] : undefined;
-    this.#isWhole = plan !== undefined || this.#aim !== undefined || int(0, 1) === 0;
+    const mayLose = plan === undefined && (this.#aim === undefined || this.#aim === 'copies');
+    this.#isWhole = !mayLose || int(0, 1) === 0;
+    this.#oldUntil = mayLose && int(0, 2) === 0 ? int(0, 3 * minute) : 0;
     const trailing = this.#isWhole ? 100_000 : int(20, 3000);
     this.#members = [1, 2, 3].map(() => new SimulatedMember(this.#log, this.#clock, trailing));
     this.#keepMs = int(0, 1) === 0 ? 1000 * minute : 2 * minute;
     this.#endMs = int(3, 8) * minute;
     this.#isOldLeader = this.#aim === undefined && int(0, 3) === 0;
-    if (this.#aim !== undefined) {
-      this.#endMs = 3 * minute;
-      this.#keepMs = minute;
-    }
+    if (this.#aim !== undefined) this.#endMs = 3 * minute;
+    if (this.#isGentle()) this.#keepMs = minute;
     if (plan === undefined) return;
     this.#bucket.deathAt = (step) => plan.deathAt(step);
     this.#isPlanned = true;
@@ -130,7 +122,9 @@ export class SimulatedWorld {
       const leader = this.#random.int(0, 2);
       for (const [at, member] of this.#members.entries()) member.isLeader = at === leader;
     });
-    const fails = !this.#isPlanned && this.#aim === undefined;
+    const fails = !this.#isPlanned && !this.#isGentle();
+    if (this.#aim === 'clocks') this.#inBackground(10_000, 50_000, () => this.#jump());
+    if (this.#aim === 'copies') this.#inBackground(20_000, 50_000, () => this.#goBack());
     if (fails) this.#inBackground(1000, 30_000, () => this.#disturb());
     this.#inBackground(10, 100, async () => {
       this.#watchClaim();
@@ -141,6 +135,40 @@ export class SimulatedWorld {
     await this.#end();
     await Promise.all(this.#checks);
     if (this.#problem !== undefined) throw new Error(this.#problem);
+  }
+
+  #isGentle(): boolean {
+    return this.#aim === 'answers' || this.#aim === 'expiry';
+  }
+
+  /** One clock is wrong for a while: that of the leader, or that of a server that may write the archive. */
+  async #jump(): Promise<void> {
+    if (this.#isCalm) return;
+    const { int } = this.#random;
+    const [at, errorMs] = [int(0, 5), int(0, 1) === 0 ? hour : -hour];
+    if (at > 2) this.#log.clockErrorMs = errorMs;
+    else this.#clockErrorsMs[at] = errorMs;
+    await this.#log.pause(50, 15_000);
+    this.#log.clockErrorMs = 0;
+    this.#clockErrorsMs.fill(0);
+  }
+
+  /** Makes a copy of the archive or of all data directories, and puts it back later. */
+  async #goBack(): Promise<void> {
+    const [length, objects] = [this.#log.entries.length, new Map(this.#bucket.objects)];
+    await this.#log.pause(100, 20_000);
+    if (this.#isCalm) return;
+    if (this.#random.int(0, 2) === 0) {
+      this.#bucket.objects.clear();
+      for (const [name, bytes] of objects) this.#bucket.objects.set(name, bytes);
+      return;
+    }
+    for (const life of this.#lives) life.isAlive = false;
+    this.#log.goBack(length);
+    for (const [at, member] of this.#members.entries()) {
+      member.goBack();
+      this.#start(at);
+    }
   }
 
   /** Everything works again. Then the archive must become complete. */
@@ -170,9 +198,10 @@ export class SimulatedWorld {
   /** What was complete once stays complete, also when another server writes. */
   #watchClaim(): void {
     const bytes = this.#bucket.objects.get('cluster/writer');
-    const { completeMs = 0 } = bytes === undefined ? {} : (JSON.parse(String(bytes)) as Holder);
+    const { completeMs = 0 } = bytes === undefined ? {} : decodeHolder(bytes);
     const [before, after] = [this.#claimedMs, completeMs].map((time) => new Date(time));
-    if (this.#isAtomic && completeMs < this.#claimedMs) {
+    const mayGoBack = !this.#isAtomic || this.#aim === 'clocks' || this.#aim === 'copies';
+    if (!mayGoBack && completeMs < this.#claimedMs) {
       this.#problem ??= `complete up to ${before?.toISOString()}, and then only up to ${after?.toISOString()}`;
     }
     this.#claimedMs = completeMs;
@@ -201,7 +230,7 @@ export class SimulatedWorld {
   }
 
   #startCheck(): void {
-    const check = this.#check(!this.#isWhole);
+    const check = this.#check(true);
     check.catch(() => {});
     this.#checks.push(check);
   }
@@ -242,7 +271,11 @@ export class SimulatedWorld {
         newestEntry: () => this.#newestEntry(),
         self: { server: String(at), address: `server ${at}` },
         clock,
-        wallClockMs: () => this.#log.wallMs,
+        wallClockMs: () => this.#log.wallMs + this.#clockErrorsMs[at],
+        startedAt: this.#clock.now(),
+        membersKnowFormat: async () => this.#clock.now() >= this.#oldUntil,
+        digestDatabases: () => member.digestDatabases(),
+        onTimeline: () => this.findings.timelines++,
         intervalMs: this.#intervalMs,
         keepMs: this.#keepMs,
         latencyMs,
@@ -307,74 +340,22 @@ export class SimulatedWorld {
   /** What the servers say about the age of the archive, the oldest first. */
   #claims(): number[] {
     return this.#lives
-      .flatMap((life) => (life?.isAlive === true ? (life.writer.progress.completeMs ?? []) : []))
+      .flatMap((life) => (life?.isAlive === true ? (life.writer.progress.completeAt ?? []) : []))
+      .map((instant) => wallStartMs + Math.floor(instant))
       .sort((a, b) => a - b);
   }
 
-  /**
-   * Restores what a server calls complete, and a moment before.
-   * @param mayBeLost the newest moment may be in a gap. Earlier moments always may, unless the members keep their whole log
-   */
-  async #check(mayBeLost: boolean): Promise<void> {
-    const completeMs = this.#claims().at(-1);
-    const acknowledged = this.#log.writes.findLast(
-      ({ acknowledgedMs }) => acknowledgedMs < (completeMs ?? 0),
-    );
-    const oldestMs = Math.max(wallStartMs, this.#log.wallMs - this.#keepMs);
-    const part = this.#random.int(0, 100) / 100;
-    const calm = new SimulatedBucket(hurriedClock, seededRandom(1), true);
-    for (const [name, bytes] of this.#bucket.objects) calm.objects.set(name, bytes);
-    const archive = new Archive(calm.seenBy(reader), 'cluster', undefined);
-    const writtenMs = (await holderOf(archive))?.completeMs;
-    if (completeMs === undefined || writtenMs === undefined) return;
-    await this.#checkMoment(archive, writtenMs, mayBeLost);
-    const earlierMs = Math.floor(oldestMs + part * (writtenMs - oldestMs));
-    if (earlierMs > oldestMs) await this.#checkMoment(archive, earlierMs, !this.#isWhole);
-    const newest = await lastRestored(archive, undefined);
-    if (newest >= (acknowledged?.index ?? 0)) return;
-    throw new Error(
-      `the archive is complete up to ${new Date(completeMs).toISOString()}, says a server, but lacks entry ${acknowledged?.index}`,
-    );
+  /** @param isDisturbed the newest moment may be lost. Earlier moments always may, unless nothing can make a gap */
+  #check(isDisturbed: boolean): Promise<void> {
+    const hasGaps = !this.#isWhole || this.#aim === 'clocks' || this.#aim === 'copies';
+    const check = new RestoreCheck(this.#bucket.objects, this.#log, this.#random, this.findings);
+    return check.run({
+      oldestMs: Math.max(wallStartMs, this.#log.wallMs - this.#keepMs),
+      mayLoseNewest: hasGaps && isDisturbed,
+      mayLoseEarlier: hasGaps,
+      isChaotic: this.#aim === 'clocks' || this.#aim === 'copies',
+      // A writer learns only at its next renewal that the archive is another one, or has another timeline.
+      claimedMs: hasGaps && isDisturbed ? 0 : (this.#claims().at(-1) ?? 0),
+    });
   }
-
-  /** @param mayBeLost the log may have a gap after a long time without the bucket */
-  async #checkMoment(archive: Archive, momentMs: number, mayBeLost: boolean): Promise<void> {
-    let found: number;
-    try {
-      found = await lastRestored(archive, momentMs);
-    } catch (error) {
-      if (!mayBeLost || !isLost(error as Error, momentMs)) throw error;
-      this.findings.lost++;
-      return;
-    }
-    this.findings.restored++;
-    const wrong = this.#log.writes.find(({ acknowledgedMs, beganMs, index }) =>
-      index <= found ? beganMs >= momentMs : acknowledgedMs < momentMs,
-    );
-    if (wrong === undefined) return;
-    const moment = new Date(momentMs).toISOString();
-    throw new Error(`${moment} was restored up to entry ${found}: ${JSON.stringify(wrong)}`);
-  }
-}
-
-/** Restores a moment. @returns the last write in the database */
-async function lastRestored(archive: Archive, momentMs: number | undefined): Promise<number> {
-  let page: Uint8Array | undefined;
-  const app = {
-    applyRemote: (pages: readonly { readonly content: Uint8Array }[]) => {
-      page = pages[0]?.content;
-    },
-    // The simulated transactions have one page.
-    ...{ applyPart: () => {}, applyParts: () => {}, dropParts: () => {} },
-  };
-  await restore(archive, { beforeMs: momentMs }, { open: () => app }, hurriedClock);
-  return page === undefined ? 0 : writerOfPage(page);
-}
-
-/** The archive says itself that it has a gap there, or that the bucket was away at the beginning. */
-function isLost({ message }: Error, momentMs: number): boolean {
-  if (/^the archive begins later/.test(message)) return true;
-  const [, from = '', until] =
-    /lacks what was written (?:between|after) (\S+?)(?: and (\S+))?: /.exec(message) ?? [];
-  return momentMs >= Date.parse(from) && (until === undefined || momentMs <= Date.parse(until));
 }

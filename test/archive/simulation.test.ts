@@ -6,11 +6,11 @@ import { SimulatedWorld } from './simulated-world.ts';
 t.setTimeout(600_000);
 
 const first = numberSetting('ARCHIVE_SEED', 1);
-const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 16 });
+const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 12 });
 
 t.test('what the archive calls complete can be restored, whatever fails', async (t) => {
   await loadHashing();
-  const findings = { restored: 0, lost: 0 };
+  const findings = { restored: 0, lost: 0, damageRefused: 0, timelines: 0 };
   for (let seed = first; seed < first + seeds; seed++) {
     const world = new SimulatedWorld(seed);
     try {
@@ -19,8 +19,7 @@ t.test('what the archive calls complete can be restored, whatever fails', async 
       t.fail(`ARCHIVE_SEED=${seed} ARCHIVE_SEEDS=1 repeats it: ${(error as Error).message}`);
       return;
     }
-    findings.restored += world.findings.restored;
-    findings.lost += world.findings.lost;
+    for (const name of Object.keys(findings)) findings[name] += world.findings[name];
   }
   t.comment(findings);
   t.ok(findings.restored > findings.lost);

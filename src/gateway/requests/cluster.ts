@@ -1,6 +1,11 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
-import { knownFormats, readFounding, toWireJson } from '../../protocol/report.ts';
+import {
+  knownArchiveFormat,
+  knownFormats,
+  readFounding,
+  toWireJson,
+} from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { type MemberLog, olderResponses } from '../../protocol/responses.ts';
 import { roleOfClient } from '../../protocol/roles.ts';
@@ -87,7 +92,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
   const proposed = proposal === '' ? undefined : readFounding(proposal);
   let report = '';
   const answer = session.shared.cluster.report(proposed).then((found) => {
-    report = toWireJson({ ...found, formats: knownFormats });
+    report = toWireJson({ ...found, formats: knownFormats, archiveFormat: knownArchiveFormat });
   });
   yield* session.task.pause((task) => waitForPromise(answer, task), undefined);
   session.reply({ kind: 'report', format: 1n, report });

@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { ArchiveProgress } from '../../archive/archive-writer.ts';
+import type { ArchiveProgress, ArchiveWriterParts } from '../../archive/archive-writer.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
-import type { Index } from '../../base/ids.ts';
+import type { Instant } from '../../base/ids.ts';
 
 /** What the archive thread is started with. */
 export interface ArchiveThreadData {
@@ -9,6 +9,7 @@ export interface ArchiveThreadData {
   /** The name of the cluster. */
   readonly cluster: string;
   readonly self: { readonly server: string; readonly address: string };
+  readonly startedAt: Instant;
   readonly intervalMs: number;
   readonly keepMs: number;
   readonly latencyMs: number;
@@ -16,15 +17,26 @@ export interface ArchiveThreadData {
   readonly log: MessagePort;
 }
 
+/** The questions that only the main thread can answer: it has the databases, and connections to the other servers. */
+export type Questions = Pick<
+  ArchiveWriterParts,
+  'newestEntry' | 'membersKnowFormat' | 'digestDatabases'
+>;
+
 /** From the archive thread. */
 export type FromArchiveThread =
   | { readonly type: 'progress'; readonly progress: ArchiveProgress }
-  /** Asks for the newest entry of the leader. */
-  | { readonly type: 'newestEntry'; readonly question: number }
+  | {
+      readonly type: 'timeline';
+      readonly timeline: number;
+      readonly because: string;
+      readonly isAlarming: boolean;
+    }
+  | { readonly type: 'question'; readonly number: number; readonly question: keyof Questions }
   | { readonly type: 'stopped' };
 
 /** To the archive thread. */
 export type ToArchiveThread =
-  /** Undefined: the leader does not answer. */
-  | { readonly type: 'newestEntry'; readonly question: number; readonly index: Index | undefined }
+  | { readonly type: 'answer'; readonly number: number; readonly answer: unknown }
+  | { readonly type: 'noAnswer'; readonly number: number; readonly reason: string }
   | { readonly type: 'stop' };

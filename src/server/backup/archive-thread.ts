@@ -1,10 +1,14 @@
 import { Worker } from 'node:worker_threads';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ArchiveStatus } from '../observe/status.ts';
-import type { ArchiveThreadData, FromArchiveThread, ToArchiveThread } from './archive-messages.ts';
+import type {
+  ArchiveThreadData,
+  FromArchiveThread,
+  Questions,
+  ToArchiveThread,
+} from './archive-messages.ts';
 
 /** The compiled file runs the compiled thread, the source runs the source. */
 const ENTRY = new URL(
@@ -24,22 +28,22 @@ export class ArchiveThread {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #worker: Worker;
-  readonly #startedMs = Date.now();
-  #progress: ArchiveProgress = { writer: undefined, completeMs: undefined, problem: undefined };
+  readonly #startedAt: number;
+  #progress: ArchiveProgress = {
+    writer: undefined,
+    completeAt: undefined,
+    timeline: undefined,
+    problem: undefined,
+  };
   #warned = false;
   #timer: Timer | undefined;
   #ended: () => void = () => {};
   #isOver = false;
 
-  /** @param newestEntry asks the leader for its newest entry */
-  constructor(
-    data: ArchiveThreadData,
-    newestEntry: () => Promise<Index>,
-    clock: Clock,
-    logger: Logger,
-  ) {
+  constructor(data: ArchiveThreadData, questions: Questions, clock: Clock, logger: Logger) {
     this.#data = data;
     this.#clock = clock;
+    this.#startedAt = clock.now();
     this.#logger = logger;
     this.#worker = new Worker(ENTRY, {
       name: 'archive',
@@ -49,7 +53,13 @@ export class ArchiveThread {
     this.#worker.on('message', (message: FromArchiveThread) => {
       if (message.type === 'progress') this.#progress = message.progress;
       else if (message.type === 'stopped') this.#end();
-      else void this.#answer(message.question, newestEntry);
+      else if (message.type === 'question')
+        void this.#answer(message.number, questions[message.question]);
+      else {
+        const { because, isAlarming, timeline } = message;
+        const fields = { to: data.place.to, timeline, because };
+        logger[isAlarming ? 'warn' : 'info'](fields, 'the archive begins a new timeline');
+      }
     });
     this.#worker.on('error', (error) => {
       logger.error({ err: error }, 'the archive is not written any more: start the server again');
@@ -60,12 +70,11 @@ export class ArchiveThread {
   }
 
   get status(): ArchiveStatus {
-    const { completeMs } = this.#progress;
-    const ageMs = completeMs === undefined ? undefined : Math.max(0, Date.now() - completeMs);
-    const since = ageMs ?? Date.now() - this.#startedMs;
+    const { completeAt, problem, timeline, writer } = this.#progress;
+    const since = this.#clock.now() - (completeAt ?? this.#startedAt);
+    const ageMs = completeAt === undefined ? undefined : Math.max(0, Math.ceil(since));
     const lags = since > Math.max(lagMs, 10 * this.#data.intervalMs);
-    const { problem, writer } = this.#progress;
-    return { to: this.#data.place.to, writer, ageMs, lags, problem };
+    return { to: this.#data.place.to, writer, ageMs, timeline, lags, problem };
   }
 
   /** Brings the rest of the log into the archive, if that is possible soon, and ends the thread. */
@@ -83,10 +92,12 @@ export class ArchiveThread {
     await this.#worker.terminate();
   }
 
-  async #answer(question: number, newestEntry: () => Promise<Index>): Promise<void> {
-    const index = await newestEntry().catch(() => undefined);
-    if (this.#isOver) return;
-    this.#worker.postMessage({ type: 'newestEntry', question, index } satisfies ToArchiveThread);
+  async #answer(number: number, ask: () => Promise<unknown>): Promise<void> {
+    const message: ToArchiveThread = await ask().then(
+      (answer) => ({ type: 'answer', number, answer }),
+      (error: Error) => ({ type: 'noAnswer', number, reason: error.message }),
+    );
+    if (!this.#isOver) this.#worker.postMessage(message);
   }
 
   #end(): void {

@@ -2,40 +2,49 @@ import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { Archive } from '../../archive/archive.ts';
 import { ArchiveWriter } from '../../archive/archive-writer.ts';
 import { openPlace, readKey } from '../../archive/place.ts';
+import { timelineCauses } from '../../archive/timeline.ts';
 import { assert } from '../../base/assert.ts';
-import type { Index } from '../../base/ids.ts';
 import { system } from '../../native/system.ts';
 import { nodeClock } from '../process/node-clock.ts';
 import { LogReader } from '../thread/log-feed.ts';
-import type { ArchiveThreadData, FromArchiveThread, ToArchiveThread } from './archive-messages.ts';
+import type {
+  ArchiveThreadData,
+  FromArchiveThread,
+  Questions,
+  ToArchiveThread,
+} from './archive-messages.ts';
 
 /** Linux gives each thread a priority of its own: requests and Raft come first. */
 const priority = 10;
 const progressMs = 500;
 
-/** Asks the main thread, which has connections to the other servers, for the newest entry of the leader. */
-class NewestEntry {
+/** Asks the main thread. */
+class MainThread {
   readonly #port: MessagePort;
-  readonly #waiting = new Map<number, (index: Index | undefined) => void>();
+  readonly #waiting = new Map<
+    number,
+    { resolve(answer: unknown): void; reject(error: Error): void }
+  >();
   #last = 0;
 
   constructor(port: MessagePort) {
     this.#port = port;
   }
 
-  async ask(): Promise<Index> {
-    const question = ++this.#last;
-    const index = await new Promise<Index | undefined>((resolve) => {
-      this.#waiting.set(question, resolve);
-      this.#port.postMessage({ type: 'newestEntry', question } satisfies FromArchiveThread);
+  ask<Question extends keyof Questions>(question: Question): ReturnType<Questions[Question]> {
+    const number = ++this.#last;
+    const answer = new Promise((resolve, reject) => {
+      this.#waiting.set(number, { resolve, reject });
+      this.#port.postMessage({ type: 'question', number, question } satisfies FromArchiveThread);
     });
-    if (index === undefined) throw new Error('the leader does not answer');
-    return index;
+    return answer as ReturnType<Questions[Question]>;
   }
 
-  answer(question: number, index: Index | undefined): void {
-    this.#waiting.get(question)?.(index);
-    this.#waiting.delete(question);
+  receive(message: Exclude<ToArchiveThread, { type: 'stop' }>): void {
+    const waiting = this.#waiting.get(message.number);
+    this.#waiting.delete(message.number);
+    if (message.type === 'answer') waiting?.resolve(message.answer);
+    else waiting?.reject(new Error(message.reason));
   }
 }
 
@@ -44,10 +53,19 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   system.setThreadPriority(priority);
   const post = (message: FromArchiveThread): void => port.postMessage(message);
   const store = await openPlace(data.place);
-  const newestEntry = new NewestEntry(port);
+  const main = new MainThread(port);
   const writer = new ArchiveWriter({
     ...data,
-    newestEntry: () => newestEntry.ask(),
+    newestEntry: () => main.ask('newestEntry'),
+    membersKnowFormat: () => main.ask('membersKnowFormat'),
+    digestDatabases: () => main.ask('digestDatabases'),
+    onTimeline: (timeline, cause) =>
+      post({
+        type: 'timeline',
+        timeline,
+        because: timelineCauses[cause],
+        isAlarming: cause !== 'upgrade',
+      }),
     archive: new Archive(store, data.cluster, readKey(data.place.keyFile)),
     source: new LogReader(data.log),
     clock: nodeClock,
@@ -58,8 +76,8 @@ async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
     progressMs,
   );
   port.on('message', async (message: ToArchiveThread) => {
-    if (message.type === 'newestEntry') {
-      newestEntry.answer(message.question, message.index);
+    if (message.type !== 'stop') {
+      main.receive(message);
       return;
     }
     await writer.stop().catch(() => {});

@@ -73,6 +73,8 @@ export type ArchiveStatus = {
   readonly writer: string | undefined;
   /** Everything that was acknowledged earlier than this many milliseconds ago is in the archive. Undefined: not known yet. */
   readonly ageMs: number | undefined;
+  /** The number of the timeline that has it. Undefined: not known yet. */
+  readonly timeline: number | undefined;
   /** It is much older than it should be. */
   readonly lags: boolean;
   /** Why this server cannot use the archive. Undefined when it can. */

@@ -1,10 +1,10 @@
-import { rmSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { DatabaseFiles } from '../../archive/database-files.ts';
+import { type DatabaseFiles, withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
+import { textOf } from '../../archive/names.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
-import { patienceMs, type Restored, restore, textOf } from '../../archive/restore.ts';
+import { type Restored, restore } from '../../archive/restore.ts';
+import { patienceMs, type Wish } from '../../archive/restore-plan.ts';
 import { UsageError } from '../../base/errors.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { createFolder } from '../../storage/create-folder.ts';
@@ -13,12 +13,10 @@ import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
 /** What is to be restored. */
-export interface RestoreRequest {
+export interface RestoreRequest extends Omit<Wish, 'nowMs'> {
   readonly place: ArchivePlace;
   /** The name of the cluster. Undefined: the archive has only one. */
   readonly cluster: string | undefined;
-  /** Everything that was acknowledged before this time is restored, and nothing that began later. Undefined: the newest state. */
-  readonly beforeMs: number | undefined;
 }
 
 /** Restores one database into an SQLite file. An older file is replaced at the end, and stays if anything fails. */
@@ -64,24 +62,17 @@ export async function restoreToDirectory(
 /** Restores all databases into files, which exist until `use` has resolved. @param parent the directory for the files */
 async function withRestored<T>(
   parent: string,
-  { beforeMs, cluster, place }: RestoreRequest,
+  { cluster, place, ...wish }: RestoreRequest,
   use: (files: DatabaseFiles, restored: Restored) => Promise<T>,
 ): Promise<T> {
+  const { beforeMs } = wish;
   if (beforeMs !== undefined && beforeMs > Date.now() + patienceMs) {
     throw new UsageError(
       `${textOf(beforeMs)} is in the future: choose an earlier moment, or leave out --at for the newest state`,
     );
   }
   const archive = await findArchive(place, cluster);
-  const directory = await mkdtemp(join(parent, '.restoring-'));
-  const remove = (): void => rmSync(directory, { recursive: true, force: true });
-  process.once('exit', remove);
-  const files = new DatabaseFiles(directory);
-  try {
-    return await use(files, await restore(archive, { beforeMs }, files, nodeClock));
-  } finally {
-    files.close();
-    await rm(directory, { recursive: true, force: true });
-    process.off('exit', remove);
-  }
+  return withDatabaseFiles(join(parent, '.restoring-'), async (files) =>
+    use(files, await restore(archive, { ...wish, nowMs: Date.now() }, files, nodeClock)),
+  );
 }

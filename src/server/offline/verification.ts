@@ -1,66 +1,77 @@
-import { rmSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DatabaseFiles } from '../../archive/database-files.ts';
+import { withDatabaseFiles } from '../../archive/database-files.ts';
 import { findArchive } from '../../archive/find-archive.ts';
+import { numberOf } from '../../archive/names.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
-import { restore } from '../../archive/restore.ts';
-import { compareSnapshot } from '../../archive/verify.ts';
+import { type Restored, restorePlanned } from '../../archive/restore.ts';
+import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
+import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';
 import { Failure } from '../../base/errors.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../process/node-clock.ts';
 
-/** What a check of an archive has found to be right. */
-export interface Verification {
+/** What is to be checked. */
+export interface VerifyRequest {
+  readonly place: ArchivePlace;
+  readonly cluster: string | undefined;
+  /** The number of a timeline. Undefined: the newest one. */
+  readonly timeline: number | undefined;
+  /** Checks every snapshot, and every timeline unless one is named. Otherwise only the newest ones. */
+  readonly all: boolean;
+  /** SQLite's integrity check of a file. Undefined: it finds nothing. */
+  readonly findDamage: (path: string) => Promise<string | undefined>;
+}
+
+/** What a check of a timeline has found to be right. The fields of `Restored` are those of its newest state. */
+export interface Verification extends Restored {
   /** Snapshots that are the same as the log up to them. */
   readonly compared: number;
   /** Snapshots before which the log is missing. */
   readonly alone: number;
   /** The databases in the newest state. */
   readonly databases: readonly { readonly name: string; readonly pages: number }[];
-  /** The time of the newest transaction. Undefined: there is none. */
-  readonly timeMs: number | undefined;
 }
 
 /**
- * Restores from an archive into a temporary directory, and compares.
- * @param all compares every snapshot. Otherwise only the newest one
+ * Restores from an archive into a temporary directory, and compares. Yields the result of each timeline, the newest first.
  * @throws Failure when something is missing, damaged or different
  */
-export async function verifyArchive(
-  place: ArchivePlace,
-  cluster: string | undefined,
-  all: boolean,
-): Promise<Verification> {
-  const archive = await findArchive(place, cluster);
-  const directory = await mkdtemp(join(tmpdir(), 'dqlited-verify-'));
-  const remove = (): void => rmSync(directory, { recursive: true, force: true });
-  process.once('exit', remove);
-  let made = 0;
-  const newFiles = (): DatabaseFiles => new DatabaseFiles(join(directory, String(++made)));
-  try {
-    const snapshots = (await archive.snapshots()).slice(all ? 0 : -1);
-    let compared = 0;
-    for (const snapshot of snapshots) {
-      const differences = await compareSnapshot(archive, snapshot, newFiles, nodeClock);
-      if (differences !== undefined) compared++;
-      const [different] = differences ?? [];
-      if (different === undefined) continue;
-      throw new Failure(
-        `the snapshot of ${new Date(different.snapshotMs).toISOString()} and the log disagree about the database "${textOfName(different.database)}": please report this`,
-      );
-    }
-    const files = newFiles();
-    const { timeMs } = await restore(archive, {}, files, nodeClock);
-    const databases = [...files.existing].map(([name, { pageCount }]) => ({
-      name: textOfName(name),
-      pages: pageCount,
-    }));
-    files.close();
-    return { compared, alone: snapshots.length - compared, databases, timeMs };
-  } finally {
-    await rm(directory, { recursive: true, force: true });
-    process.off('exit', remove);
+export async function* verifyArchive(request: VerifyRequest): AsyncGenerator<Verification> {
+  const archive = await findArchive(request.place, request.cluster);
+  const isEvery = request.all && request.timeline === undefined;
+  const older = isEvery ? (await archive.timelines()).slice(0, -1).reverse() : [];
+  for (const timeline of [request.timeline, ...older.map(({ name }) => numberOf(name))]) {
+    yield verifyTimeline(await planRestore(archive, { timeline }, nodeClock), request);
   }
 }
+
+async function verifyTimeline(
+  plan: RestorePlan,
+  { all, findDamage }: VerifyRequest,
+): Promise<Verification> {
+  const { timeline } = plan;
+  await timeline.start();
+  const snapshots = (await timeline.snapshots()).slice(all ? 0 : -1);
+  let compared = 0;
+  for (const snapshot of snapshots) {
+    if (await compareSnapshot(timeline, snapshot, withFiles, nodeClock)) compared++;
+  }
+  return withFiles(async (files) => {
+    const restored = await restorePlanned(plan, files, nodeClock);
+    const databases = [];
+    for (const [name, file] of files.existing) {
+      file.finish();
+      const damage = await findDamage(file.path);
+      if (damage !== undefined) {
+        throw new Failure(
+          `the database "${textOfName(name)}" in the archive fails SQLite's integrity check: ${damage}`,
+        );
+      }
+      databases.push({ name: textOfName(name), pages: file.pageCount });
+    }
+    return { ...restored, compared, alone: snapshots.length - compared, databases };
+  });
+}
+
+const withFiles: WithFiles = (use) => withDatabaseFiles(join(tmpdir(), 'dqlited-verify-'), use);

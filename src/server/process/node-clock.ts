@@ -1,6 +1,9 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
+// The first use of `performance` loads it, which must not happen between the two readings below.
+performance.now();
+
 /**
  * `performance.now` counts from the start of its thread, `hrtime` from the start of the host. Both read the same monotonic
  * clock. This is their difference: with it all threads have the same time.

@@ -1,0 +1,34 @@
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { builtDqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { sqlite3 } from './restored.ts';
+
+t.setTimeout(240_000);
+
+/**
+ * Never change this fixture. 716d5f07 wrote its timeline 1, an upgrade began timeline 2, and a directory from a copy began timeline 3, in
+ * which the clock jumped. Each line of its file `moments` has a moment, and the number of rows then.
+ */
+const fixture = join(import.meta.dirname, '../fixtures/archive/format-2.tar.gz');
+
+t.test('an archive with three timelines and a jump of the clock opens whole', async (t) => {
+  const folder = await temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', folder]);
+  const from = ['--from', join(folder, 'archive')];
+  const rowsWith = async (...flags) => {
+    const file = join(folder, 'app.db');
+    const { code, err } = await dqlited(['restore', ...from, '--database', 'app', file, ...flags]);
+    return code === 0 ? sqlite3(file, 'SELECT count(*) FROM t') : err;
+  };
+  t.equal(await rowsWith(), '18');
+  t.equal(await rowsWith('--timeline', '1'), '13');
+  for (const line of readFileSync(join(folder, 'moments'), 'utf8').trim().split('\n')) {
+    const [moment, rows] = line.split(' ');
+    t.equal(await rowsWith('--at', moment), rows, moment);
+  }
+  t.match(await builtDqlited(['backup', 'verify', '--all', ...from]), { code: 0 });
+});

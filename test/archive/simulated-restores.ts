@@ -1,0 +1,143 @@
+import { Archive } from '../../src/archive/archive.ts';
+import { holderOf } from '../../src/archive/holder.ts';
+import { textOf } from '../../src/archive/names.ts';
+import { restore } from '../../src/archive/restore.ts';
+import { Failure } from '../../src/base/errors.ts';
+import { seededRandom } from '../../src/base/random.ts';
+import { hurriedClock } from '../support/hurried-clock.ts';
+import { reader, SimulatedBucket } from './simulated-bucket.ts';
+import { pagesAfter, SimulatedDatabases } from './simulated-cluster.ts';
+
+/** What the seeds have shown, beside that nothing is wrong. */
+export interface Findings {
+  restored: number;
+  /** Moments that the archive has refused: the log was lost, or a clock has jumped. */
+  lost: number;
+  /** Restores that have failed because of an object that the test had damaged. */
+  damageRefused: number;
+  timelines: number;
+}
+
+/** Restores from a copy of a simulated bucket. Whatever succeeds must be a state that the cluster had, at the right moment. */
+export class RestoreCheck {
+  #bucket = new SimulatedBucket(hurriedClock, seededRandom(1), true);
+  #archive = new Archive(this.#bucket.seenBy(reader), 'cluster', undefined);
+  /** The oldest first. The last one goes on. */
+  #histories;
+  #nowMs;
+  #random;
+  #findings;
+
+  constructor(objects, log, random, findings) {
+    for (const [name, bytes] of objects) this.#bucket.objects.set(name, bytes);
+    const { abandoned, entries, wallMs, writes } = log;
+    this.#histories = [...abandoned, { entries, writes, untilMs: Number.POSITIVE_INFINITY }];
+    this.#nowMs = wallMs;
+    // The world goes on meanwhile, and must get the same numbers in each run.
+    this.#random = seededRandom(random.int(1, 1_000_000));
+    this.#findings = findings;
+  }
+
+  /**
+   * Restores the newest state, the moment that the lease calls complete, and an earlier one. Then again with a damaged object.
+   * `claimedMs`: a server says that everything before it is in the newest state.
+   */
+  async run({ claimedMs, isChaotic, mayLoseEarlier, mayLoseNewest, oldestMs }) {
+    const completeMs = (await holderOf(this.#archive))?.completeMs;
+    if (completeMs === undefined) return;
+    const writtenMs = Math.min(completeMs, this.#nowMs);
+    const earlierMs = this.#random.int(0, Math.max(0, writtenMs - oldestMs)) + oldestMs;
+    const mayRefuse = (mayBeLost) => (error, momentMs) =>
+      mayBeLost && (isChaotic || isLost(error, momentMs));
+    await this.#checkMoment(writtenMs, mayRefuse(mayLoseNewest));
+    if (earlierMs > oldestMs) await this.#checkMoment(earlierMs, mayRefuse(mayLoseEarlier));
+    const newest = await this.#restore(undefined).catch((error) => {
+      if (!(isChaotic && mayLoseNewest && error instanceof Failure)) throw error;
+    });
+    if (newest === undefined) return;
+    const provenMs = Math.max(claimedMs, isChaotic ? 0 : completeMs);
+    this.#expectAllBefore(newest, provenMs);
+
+    const damage = this.#damage();
+    try {
+      // An object that no writer has vouched for yet may vanish unnoticed, and so may the lease that vouches.
+      const isVouched = !damage.endsWith('/writer') && !isChaotic;
+      this.#expectAllBefore(await this.#restore(undefined), isVouched ? completeMs : 0);
+      if (earlierMs > oldestMs) await this.#checkMoment(earlierMs, () => true);
+    } catch (error) {
+      if (!(error instanceof Failure)) throw new Error(`${damage}: ${error.message}`);
+      this.#findings.damageRefused++;
+    }
+  }
+
+  /** Cuts an object, flips one of its bits, or removes it. Returns what it has done. */
+  #damage() {
+    const { objects } = this.#bucket;
+    const { int } = this.#random;
+    const names = [...objects.keys()].filter((name) => objects.get(name).length > 0);
+    // Most objects are old pieces of the log, which few restores read.
+    const kind = ['/log/', '/parts/', '/snapshots/', '/digests/', '/writer'][int(0, 4)];
+    const pick = (list) => list[int(Math.max(0, list.length - 3), list.length - 1)];
+    const ofKind = names.filter((name) => name.includes(kind));
+    const name = pick(ofKind) ?? pick(names);
+    const bytes = Buffer.from(objects.get(name));
+    const how = ['cut', 'flipped', 'removed'][int(0, 2)];
+    const at = int(0, bytes.length - 1);
+    bytes[at] ^= 1 << int(0, 7);
+    if (how === 'removed') objects.delete(name);
+    else objects.set(name, how === 'cut' ? bytes.subarray(0, at) : bytes);
+    return `${how} ${name}`;
+  }
+
+  async #checkMoment(momentMs, mayRefuse) {
+    let found: { index: number; pages: Buffer[] };
+    try {
+      found = await this.#restore(momentMs);
+    } catch (error) {
+      if (!(error instanceof Failure && mayRefuse(error, momentMs))) throw error;
+      this.#findings.lost++;
+      return;
+    }
+    this.#findings.restored++;
+    const history = this.#histories.find(({ untilMs }) => momentMs <= untilMs);
+    const wrong = history.writes.find(({ acknowledgedMs, beganMs, index }) =>
+      index <= found.index ? beganMs >= momentMs : acknowledgedMs < momentMs,
+    );
+    if (wrong === undefined && isStateOf(history, found)) return;
+    const why = JSON.stringify(wrong ?? 'another history');
+    throw new Error(`${textOf(momentMs)} was restored up to entry ${found.index}: ${why}`);
+  }
+
+  #expectAllBefore(found, timeMs) {
+    const isRight = (history) =>
+      isStateOf(history, found) &&
+      timeMs <= history.untilMs &&
+      !history.writes.some(
+        ({ acknowledgedMs, index }) => acknowledgedMs < timeMs && index > found.index,
+      );
+    if (this.#histories.some(isRight)) return;
+    throw new Error(
+      `the newest state, up to entry ${found.index}, is not one that the cluster had after ${textOf(timeMs)}`,
+    );
+  }
+
+  async #restore(beforeMs) {
+    const databases = new SimulatedDatabases();
+    const wish = { beforeMs, nowMs: this.#nowMs };
+    const { index } = await restore(this.#archive, wish, databases, hurriedClock);
+    return { index, pages: databases.pages };
+  }
+}
+
+function isStateOf({ entries }, { index, pages }) {
+  if (index > entries.length) return false;
+  return pagesAfter(entries, index).every((page, at) => page.equals(pages[at]));
+}
+
+/** The archive says itself that it has a gap there, or that the bucket was away at the beginning. */
+function isLost({ message }, momentMs) {
+  if (/^the archive (begins later|ends at)/.test(message)) return true;
+  const [, from = '', until] =
+    /lacks what was written (?:between|after) (\S+?)(?: and (\S+))?: /.exec(message) ?? [];
+  return momentMs >= Date.parse(from) && (until === undefined || momentMs <= Date.parse(until));
+}
