@@ -20,6 +20,11 @@ export interface Amount {
   readonly full: number;
 }
 
+/** The text in an environment variable, for example the path of another program; `otherwise` when it is not set. */
+export function textSetting(name: string, otherwise: string): string {
+  return setting(name) ?? otherwise;
+}
+
 /** The number in an environment variable, for example how often a test repeats something; `otherwise` when it is not set. */
 export function numberSetting(name: string, otherwise: number | Amount): number {
   const value = Number(setting(name) ?? defaultOf(name, otherwise));

@@ -1,0 +1,74 @@
+"""Native SQLite for the judge. Reads one JSON request in each line, and answers with one line.
+
+A world is a database file with one connection for each session. Its copy is made by running all its statements again, because the
+settings and temporary tables of a connection cannot be copied.
+"""
+
+import itertools
+import json
+import os
+import shutil
+import sqlite3
+import sys
+import tempfile
+
+
+class World:
+    def __init__(self):
+        self.folder = tempfile.mkdtemp(dir=sys.argv[1])
+        self.connections = {}
+        self.history = []
+        self.chances = itertools.count()
+
+    def connect(self):
+        path = os.path.join(self.folder, "db")
+        connection = sqlite3.connect(path, timeout=0, isolation_level=None, cached_statements=0)
+        for setting in ("synchronous=OFF", "journal_mode=WAL", "foreign_keys=ON"):
+            connection.execute(f"PRAGMA {setting}").fetchall()
+        # A value by chance is a name here. The judge learns its value when a client first reads it.
+        for name, kind in (("hex", "random"), ("random", "random"), ("strftime", "time")):
+            connection.create_function(name, -1, lambda *_, kind=kind: f"<{kind} {next(self.chances)}>")
+        return connection
+
+    def run(self, session, sql, args):
+        """Without `sql` the session ends."""
+        self.history.append((session, sql, args))
+        if sql is None:
+            if session in self.connections:
+                self.connections.pop(session).close()
+            return {}
+        if session not in self.connections:
+            self.connections[session] = self.connect()
+        connection = self.connections[session]
+        try:
+            answer = {"rows": connection.execute(sql, args).fetchall()}
+            counters = connection.execute("SELECT changes(), last_insert_rowid()").fetchall()
+            answer["changes"], answer["lastId"] = counters[0]
+        except sqlite3.Error as error:
+            is_binding = str(error).startswith("Incorrect number of bindings")
+            answer = {"error": "wrong parameters" if is_binding else str(error)}
+        return {**answer, "inTransaction": connection.in_transaction}
+
+    def remove(self):
+        for connection in self.connections.values():
+            connection.close()
+        shutil.rmtree(self.folder)
+
+
+worlds = {}
+
+
+def answer(action, world, session=None, sql=None, args=(), original=None):
+    if action == "run":
+        return worlds[world].run(session, sql, args)
+    if action == "remove":
+        worlds.pop(world).remove()
+        return {}
+    worlds[world] = World()
+    for step in worlds[original].history if original is not None else ():
+        worlds[world].run(*step)
+    return {}
+
+
+for line in sys.stdin:
+    print(json.dumps(answer(**json.loads(line))), flush=True)

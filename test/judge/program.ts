@@ -1,0 +1,245 @@
+import { type Random, seededRandom } from '../../src/base/random.ts';
+import { pick, plain, query, type Statement, Statements } from './statements.ts';
+
+/** Front ends whose session lasts for many requests. */
+const lasting = [
+  'wire',
+  'pipeline',
+  'cursor',
+  'client session',
+  'client with one connection',
+] as const;
+/** Front ends in which each request is a session. */
+const passing = ['plain HTTP', 'client pool', 'dqlited sql'] as const;
+export const frontEndNames = [...lasting, ...passing];
+export type FrontEndName = (typeof frontEndNames)[number];
+
+export type Fault = 'transfer' | 'kill';
+
+/** One request of one client. */
+export interface Step {
+  /** An index into `Program.clients`. */
+  readonly client: number;
+  readonly statements: readonly Statement[];
+  /** Another client may hold the write lock. */
+  readonly isBeside?: boolean;
+  /** The session ends after the request. */
+  readonly isLast?: boolean;
+  /** Happens to the leader after the request has left, or before. */
+  readonly fault?: { readonly kind: Fault; readonly afterMs: number | 'before' };
+}
+
+/**
+ * Steps that belong together. When the client of the first one loses its transaction it leaves out the rest, and at the end it rolls back
+ * what is open. So at most one client wants the write lock at any time, and the answers have one right order.
+ */
+export type Block = readonly Step[];
+
+export interface Program {
+  readonly clients: readonly FrontEndName[];
+  readonly schema: readonly Statement[];
+  readonly blocks: readonly Block[];
+  readonly content: readonly Statement[];
+  /** False with FTS5: its own writes show in `last_insert_rowid()` and `changes()`, depending on when it empties its buffer. */
+  readonly hasCounters: boolean;
+}
+
+const BLOCKS = 10;
+
+/** The same seed always gives the same program. */
+export function programOf(seed: number): Program {
+  const maker = new BlockMaker(seededRandom(Math.imul(seed, 0x9e3779b1)));
+  const blocks = Array.from({ length: BLOCKS }, () => maker.block());
+  const { schema, content, hasVirtualTables } = maker.statements;
+  // Seeds run side by side on one cluster. In a row of seeds without faults, no lost session has an excuse.
+  const isCalm = seed % 100 >= 70;
+  return {
+    clients: maker.clients,
+    schema,
+    content,
+    hasCounters: !hasVirtualTables,
+    blocks: isCalm ? blocks : maker.disturbed(blocks),
+  };
+}
+
+class BlockMaker {
+  readonly statements: Statements;
+  readonly clients: FrontEndName[];
+  readonly #random: Random;
+
+  constructor(random: Random) {
+    this.#random = random;
+    this.statements = new Statements(random);
+    // A process for each request is expensive, so few programs have the command line.
+    const third = this.#oneIn(12)
+      ? 'dqlited sql'
+      : pick(random, ['plain HTTP', 'plain HTTP', 'client pool'] as const);
+    this.clients = [pick(random, lasting), pick(random, lasting), third];
+  }
+
+  block(): Block {
+    const client = this.#random.int(0, this.clients.length - 1);
+    const name = this.clients[client] as FrontEndName;
+    if (name === 'client pool') return [{ client, statements: this.#ofPool() }];
+    if (name === 'dqlited sql') return [{ client, statements: this.#ofCommandLine() }];
+    if (name === 'plain HTTP') return [{ client, statements: this.#ofPlainHttp() }];
+    const steps = this.#ofSession(client, name);
+    return this.#oneIn(4)
+      ? [...steps, { client, statements: [this.statements.read()], isLast: true }]
+      : steps;
+  }
+
+  /** Adds a fault to some programs. Each fault also hits the programs that run beside this one. */
+  disturbed(blocks: readonly Block[]): readonly Block[] {
+    if (!this.#oneIn(4)) return blocks;
+    const kind: Fault = this.#oneIn(10) ? 'kill' : 'transfer';
+    const afterMs = this.#oneIn(3) ? 'before' : this.#random.int(0, 10);
+    const steps = blocks.flat();
+    const scripts = steps.filter(({ statements }) => statements.length > 2);
+    const hit = pick(this.#random, scripts.length > 0 && afterMs !== 'before' ? scripts : steps);
+    return blocks.map((block) =>
+      block.map((step) => (step === hit ? { ...step, fault: { kind, afterMs } } : step)),
+    );
+  }
+
+  #ofSession(client: number, name: FrontEndName): Step[] {
+    const make = this.statements;
+    const each = (statements: readonly Statement[]): Step[] =>
+      statements.map((statement) => ({ client, statements: [statement] }));
+    const isLibsql = name === 'pipeline' || name === 'cursor';
+    const roll = this.#random.int(0, 99);
+    if (roll < 25) return each(this.#some(1, 4, () => make.any()));
+    if (roll < 55) return [{ client, statements: this.#script() }];
+    if (roll < 58) return each(make.rebuild());
+    if (roll < 66) return this.#snapshot(client);
+    if (roll < 68 && name === 'pipeline') return each([make.largeAnswer()]);
+    if (roll < 71 && isLibsql) {
+      const begin = { sql: 'BEGIN TRANSACTION READONLY', nativeSql: 'BEGIN' };
+      return each([begin, make.read(), { ...make.entry(), refusal: 'read' }, plain('COMMIT')]);
+    }
+    return each(this.#transaction()).flatMap((step, at) =>
+      at > 0 && this.#oneIn(6) ? [this.#readBeside(client), step] : [step],
+    );
+  }
+
+  /** A transaction reads, another client writes, and the transaction must go on seeing the old data. */
+  #snapshot(client: number): Step[] {
+    const make = this.statements;
+    const own = (statement: Statement): Step => ({ client, statements: [statement] });
+    const count = query('SELECT count(*) AS n FROM journal');
+    return [
+      own(plain('BEGIN')),
+      own(count),
+      { client: this.#other(client), statements: [make.entry()] },
+      own(make.longRead()),
+      own(this.#oneIn(2) ? make.entry() : make.read()),
+      own(count),
+      own(plain('COMMIT')),
+    ];
+  }
+
+  #readBeside(writer: number): Step {
+    const client = this.#other(writer);
+    const fits = this.clients[client] === 'client pool' ? isStateless : hasNoArgs;
+    const [read] = this.#some(1, 1, () => this.statements.read(), fits);
+    return { client, statements: [read as Statement], isBeside: true };
+  }
+
+  #transaction(fits = (_: Statement) => true): Statement[] {
+    const make = this.statements;
+    const body = this.#some(1, 5, () => (this.#oneIn(2) ? make.write() : make.any()), fits);
+    if (this.#oneIn(3)) {
+      const end = pick(this.#random, ['ROLLBACK TO inner_one', 'RELEASE inner_one']);
+      body.splice(this.#random.int(0, body.length - 1), 0, plain('SAVEPOINT inner_one'));
+      body.push(plain(end));
+    }
+    if (this.#oneIn(8)) body.unshift(plain('PRAGMA defer_foreign_keys = ON'));
+    if (this.#oneIn(2)) {
+      body.push(...[make.read()].filter(fits), ...this.#some(1, 1, () => make.long(), fits));
+      body.push(...this.#some(0, 1, () => make.any(), fits));
+    }
+    const [begin, end] = pick(this.#random, [
+      ['BEGIN', 'COMMIT'],
+      ['BEGIN IMMEDIATE', 'COMMIT'],
+      ['begin deferred transaction', 'END'],
+      ['SAVEPOINT outer_one', 'RELEASE outer_one'],
+      ['BEGIN', 'ROLLBACK'],
+    ] as const);
+    return [plain(begin), ...body, plain(end)];
+  }
+
+  /** Statements for one request. Half of the scripts can be sent as one text. */
+  #script(fits = this.#oneIn(2) ? isText : () => true): Statement[] {
+    const make = this.statements;
+    const loose = (most: number) => this.#some(0, most, () => make.any(), fits);
+    const setting = this.#oneIn(3) ? [make.setting()] : [];
+    const roll = this.#random.int(0, 9);
+    if (roll < 2) return [...loose(1), ...make.rebuild(), ...loose(1)];
+    if (roll < 7) return [...setting, ...loose(2), ...this.#transaction(fits), ...loose(2)];
+    return [
+      ...setting,
+      ...this.#some(1, 4, () => make.any(), fits),
+      ...this.#some(0, 1, () => make.long(), fits),
+    ];
+  }
+
+  #ofPlainHttp(): Statement[] {
+    const make = this.statements;
+    const roll = this.#random.int(0, 39);
+    if (roll < 1) return [make.largeAnswer()];
+    if (roll < 3) return [plain(pick(this.#random, ['BEGIN', 'SAVEPOINT open_one'])), make.entry()];
+    return roll < 18 ? [make.any()] : this.#script();
+  }
+
+  #ofCommandLine(): Statement[] {
+    return this.#script(hasNoArgs);
+  }
+
+  #ofPool(): Statement[] {
+    const fits = (statement: Statement) =>
+      isStateless(statement) && !statement.sql.startsWith('PRAGMA');
+    return this.#some(
+      1,
+      4,
+      () => (this.#oneIn(6) ? this.statements.long() : this.statements.any()),
+      fits,
+    );
+  }
+
+  #some(
+    least: number,
+    most: number,
+    make: () => Statement,
+    fits = (_: Statement) => true,
+  ): Statement[] {
+    const found: Statement[] = [];
+    for (const count = this.#random.int(least, most); found.length < count; ) {
+      const statement = make();
+      if (fits(statement)) found.push(statement);
+    }
+    return found;
+  }
+
+  #other(client: number): number {
+    const { length } = this.clients;
+    return (client + this.#random.int(1, length - 1)) % length;
+  }
+
+  #oneIn(count: number): boolean {
+    return this.#random.int(1, count) === 1;
+  }
+}
+
+export function hasNoArgs({ sql, args = [] }: Statement): boolean {
+  return args.length === 0 && !sql.includes('?');
+}
+
+/** Whether the statement can be part of a text that runs as a whole, without parameters and rows. */
+export function isText(statement: Statement): boolean {
+  return hasNoArgs(statement) && statement.hasRows !== true;
+}
+
+/** A pool gives each call any of its connections. */
+function isStateless({ changesSession, usesCounters }: Statement): boolean {
+  return changesSession !== true && usesCounters !== true;
+}

@@ -1,0 +1,94 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Test } from 'tap';
+import { TestCluster } from '../cluster/test-cluster.ts';
+import { SqlConnection } from '../support/sql-connection.ts';
+import { until } from '../support/until.ts';
+import type { Fault } from './program.ts';
+
+/** A server needs this long to notice that the sessions in its pool have lost their leader. */
+const AFTERMATH_MS = 1000;
+
+/** Three servers, and the faults that happen to them. */
+export class Servers {
+  readonly cluster: TestCluster;
+  readonly faults = { transfer: 0, kill: 0 };
+  #fault: Promise<void> | undefined;
+  #disturbedAt = 0;
+  #term = 0;
+  /** The index of the server that has led last. */
+  #leader = 0;
+
+  private constructor(cluster: TestCluster) {
+    this.cluster = cluster;
+  }
+
+  /** @param program the `dqlited` that they run */
+  static async start(t: Test, program: string, flags: readonly string[] = []): Promise<Servers> {
+    const cluster = await TestCluster.empty(t, ['--network-latency', '50', ...flags]);
+    cluster.command = program;
+    for (let i = 0; i < 3; i++) await cluster.add();
+    await cluster.untilRoles({ voter: 3 });
+    const servers = new Servers(cluster);
+    await servers.#noteTerm();
+    return servers;
+  }
+
+  get addresses(): string[] {
+    return this.cluster.addresses;
+  }
+
+  /** Opens a database on the leader, in dqlite's protocol. */
+  async connect(database: string): Promise<SqlConnection> {
+    let found: SqlConnection | undefined;
+    const tryNext = async (): Promise<boolean> => {
+      const at = this.#leader;
+      const port = this.cluster.nodes[at]?.process.port ?? 0;
+      found = await SqlConnection.open(port, database).catch(() => undefined);
+      if (found === undefined) this.#leader = (at + 1) % this.cluster.nodes.length;
+      return found !== undefined;
+    };
+    await until(tryNext, () => 'a server leads');
+    (found as SqlConnection).timeoutMs = 60_000;
+    return found as SqlConnection;
+  }
+
+  /** Resolves when the cluster is whole again. While one fault happens, it stands for the next one. */
+  disturb(kind: Fault, afterMs = 0): Promise<void> {
+    this.#fault ??= this.#cause(kind, afterMs).finally(() => {
+      this.#fault = undefined;
+    });
+    return this.#fault;
+  }
+
+  /** Whether the leader may have changed since `time`, by a fault or because the machine is busy. */
+  async wasDisturbedSince(time: number): Promise<boolean> {
+    const isKnown = () => this.#fault !== undefined || this.#disturbedAt > time - AFTERMATH_MS;
+    if (!isKnown()) await this.#noteTerm().catch(() => {});
+    return isKnown();
+  }
+
+  async #cause(kind: Fault, afterMs: number): Promise<void> {
+    const known = this.cluster.nodes[this.#leader];
+    await pause(afterMs);
+    this.faults[kind]++;
+    if (kind === 'kill' && known !== undefined) {
+      if (!known.process.running)
+        throw new Error(`a server has ${known.process.ending}:\n${known.process.log()}`);
+      await known.process.kill();
+      await this.cluster.start(known);
+    } else {
+      // On a busy machine a transfer may run out of time, which disturbs the clients as well.
+      await this.cluster.members.transfer(0n).catch(() => {});
+    }
+    await this.#noteTerm();
+    this.#disturbedAt = performance.now();
+  }
+
+  async #noteTerm(): Promise<void> {
+    const leader = await this.cluster.leader();
+    const { term } = await this.cluster.status(leader);
+    this.#leader = this.cluster.nodes.indexOf(leader);
+    if (term !== this.#term) this.#disturbedAt = performance.now();
+    this.#term = term;
+  }
+}

@@ -1,0 +1,296 @@
+import type { Random } from '../../src/base/random.ts';
+
+/** The statements of the judge's programs. All mean the same in every SQLite since 3.40. */
+
+export type Value = null | number | string;
+
+export interface Statement {
+  readonly sql: string;
+  readonly args?: readonly Value[];
+  /** The statement returns rows. */
+  readonly hasRows?: boolean;
+  /** The statement is an INSERT, UPDATE or DELETE, so its answer has counts. */
+  readonly hasCounts?: boolean;
+  /** The statement depends on `last_insert_rowid()`, `changes()` or `total_changes()`. */
+  readonly usesCounters?: boolean;
+  /** The statement leaves something in its connection. */
+  readonly changesSession?: boolean;
+  /** The text that native SQLite runs instead, to the same effect. */
+  readonly nativeSql?: string;
+  /** For libSQL's extension of SQL: a part of the error that the statement must get, without running. */
+  readonly refusal?: string;
+}
+
+export function pick<T>(random: Random, choices: readonly T[]): T {
+  return choices[random.int(0, choices.length - 1)] as T;
+}
+
+export const plain = (sql: string): Statement => ({ sql });
+export const query = (sql: string, ...args: Value[]): Statement => ({ sql, args, hasRows: true });
+const change = (sql: string, ...args: Value[]): Statement => ({
+  sql,
+  args,
+  hasCounts: true,
+  hasRows: sql.includes(' RETURNING '),
+});
+const ofSession = (statement: Statement): Statement => ({ ...statement, changesSession: true });
+const ofCounters = (statement: Statement): Statement => ({ ...statement, usesCounters: true });
+
+const numbers = (count: number): string =>
+  `WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < ${count})`;
+
+/**
+ * Makes a statement that reads `c` take longer than the main thread allows, so that it moves to an SQL thread. Its result must not
+ * depend on the length of `c`, which native SQLite need not count.
+ */
+function slowed(statement: Statement): Statement {
+  const { sql } = statement;
+  return { ...statement, sql: `${numbers(16_000)} ${sql}`, nativeSql: `${numbers(2)} ${sql}` };
+}
+
+const parentColumns = 'id INTEGER PRIMARY KEY, name TEXT UNIQUE, n CHECK (n < 100), updated_at';
+
+const tables = [
+  `CREATE TABLE parents (${parentColumns})`,
+  'CREATE TABLE children (id INTEGER PRIMARY KEY, parent REFERENCES parents ON DELETE CASCADE, n)',
+  'CREATE TABLE notes (id INTEGER PRIMARY KEY AUTOINCREMENT, parent REFERENCES parents ON DELETE SET NULL DEFERRABLE INITIALLY DEFERRED)',
+  'CREATE TABLE tokens (id INTEGER PRIMARY KEY, token DEFAULT (hex(randomblob(8))), at)',
+  'CREATE TABLE journal (id INTEGER PRIMARY KEY, what)',
+  'CREATE TABLE spans (id INTEGER PRIMARY KEY, depth, end)',
+  "CREATE TRIGGER orphaned AFTER DELETE ON children BEGIN INSERT INTO journal (what) VALUES ('lost child ' || old.id); END",
+  'CREATE TRIGGER deeper AFTER INSERT ON spans WHEN new.depth < 3 BEGIN INSERT INTO spans (depth) VALUES (new.depth + 1); END',
+  "INSERT INTO parents VALUES (1, 'p1', 1, 0), (2, 'p2', 2, 0), (3, 'P3', 3, 0), (4, 'p4', 4, 0)",
+  'INSERT INTO children (parent, n) VALUES (1, 1), (1, 2), (2, 3), (3, 4), (4, 5)',
+];
+
+const virtualTables = [
+  'CREATE VIRTUAL TABLE documents USING fts5(body)',
+  'CREATE VIRTUAL TABLE words USING fts5vocab(documents, row)',
+  'CREATE VIRTUAL TABLE boxes USING rtree_i32(id, low, high)',
+  "INSERT INTO documents VALUES ('red tea'), ('green tea')",
+];
+
+const switches = [
+  'foreign_keys',
+  'recursive_triggers',
+  'ignore_check_constraints',
+  'reverse_unordered_selects',
+  'legacy_alter_table',
+  'automatic_index',
+  'query_only',
+];
+
+/** Queries that show the settings of a session. */
+export const settingProbes = switches.map((name) => query(`PRAGMA ${name}`));
+
+/** Makes the random statements of one database. */
+export class Statements {
+  readonly #random: Random;
+  readonly hasVirtualTables: boolean;
+  #serial = 0;
+
+  constructor(random: Random) {
+    this.#random = random;
+    this.hasVirtualTables = random.int(0, 2) === 0;
+  }
+
+  /** Makes the database. */
+  get schema(): Statement[] {
+    return [...tables, ...(this.hasVirtualTables ? virtualTables : [])].map(plain);
+  }
+
+  /** Queries that together show everything in the database. */
+  get content(): Statement[] {
+    const names = ['parents', 'children', 'notes', 'tokens', 'journal', 'spans', 'sqlite_sequence'];
+    return [
+      "SELECT type, name, sql FROM sqlite_schema WHERE name NOT GLOB 'documents_*' ORDER BY name",
+      ...[...names, ...(this.hasVirtualTables ? ['documents', 'boxes'] : [])].map(
+        (name) => `SELECT rowid AS r, * FROM ${name} ORDER BY 1`,
+      ),
+      'PRAGMA user_version',
+    ].map((sql) => query(sql));
+  }
+
+  /** A statement of any kind but those that begin or end a transaction. */
+  any(): Statement {
+    const roll = this.#random.int(0, 99);
+    if (roll < 38) return this.write();
+    if (roll < 66) return this.read();
+    if (roll < 76) return this.setting();
+    if (roll < 84) return this.#temporary();
+    if (roll < 89) return this.#schemaChange();
+    return roll < 95 ? this.#failing() : this.long();
+  }
+
+  /** A write that shows when it runs twice. */
+  entry(): Statement {
+    return change(`INSERT INTO journal (what) VALUES ('entry ${this.#serial++}')`);
+  }
+
+  /** A write whose answer is larger than the servers of the test allow. */
+  largeAnswer(): Statement {
+    const rows = `${numbers(40)} INSERT INTO journal (what) SELECT x FROM c`;
+    return change(`${rows} RETURNING printf('%.*c', 10000, 'x') AS filler`);
+  }
+
+  write(): Statement {
+    const [id, n] = [this.#random.int(1, 7), this.#random.int(0, 110)];
+    const now = "strftime('%Y-%m-%d %H:%M:%f', 'now')";
+    return this.#oneOf(
+      [
+        this.entry(),
+        this.entry(),
+        change('INSERT INTO journal (what) VALUES (?)', `it's; ${n}`),
+        change(`/* first; */ INSERT INTO journal (what) VALUES ('a;b -- ${n}')`),
+        change('INSERT INTO parents (name, n) VALUES (?, ?)', `p${id}`, n),
+        change(
+          `INSERT INTO parents (name, n) VALUES ('p${id}', 1) ON CONFLICT (name) DO UPDATE SET n = n + 1`,
+        ),
+        change(`REPLACE INTO parents (id, name, n) VALUES (${id}, 'p${id}', ${n})`),
+        change(`UPDATE parents SET n = n + ${n} WHERE id = ${id}`),
+        change('UPDATE parents SET updated_at = ? WHERE id = ? RETURNING id, n', n, id),
+        change(`DELETE FROM parents WHERE id = ${id}`),
+        change(`INSERT INTO children (parent, n) VALUES (${id}, ${n})`),
+        change('INSERT INTO children (parent, n) VALUES (?, ?) RETURNING id', id, n),
+        change(`UPDATE children SET n = n + 1 WHERE parent <= ${id}`),
+        change(`INSERT INTO notes (parent) VALUES (${id})`),
+        change('INSERT INTO spans (depth) VALUES (1)'),
+        change('INSERT INTO tokens (at) VALUES (1), (2)'),
+        change(`INSERT INTO tokens (token, at) VALUES ('' || random(), ${now})`),
+        change(`INSERT INTO tokens (at) VALUES (${now}) RETURNING token, at`),
+        change(`UPDATE tokens SET token = hex(randomblob(8)) WHERE id = ${id}`),
+        change('INSERT INTO journal (what) SELECT token FROM tokens ORDER BY id DESC LIMIT 1'),
+        ofCounters(change("INSERT INTO journal (what) VALUES ('after ' || last_insert_rowid())")),
+        ofCounters(change("INSERT INTO journal (what) VALUES ('changed ' || changes())")),
+      ],
+      [
+        change(`INSERT INTO documents VALUES ('tea number${id}')`),
+        change(`DELETE FROM documents WHERE rowid = ${id}`),
+        change(`INSERT INTO boxes VALUES (${id}, ${n}, ${n + id})`),
+      ],
+    );
+  }
+
+  /** A query that needs no write lock. */
+  read(): Statement {
+    const id = this.#random.int(1, 7);
+    return this.#oneOf(
+      [
+        query('SELECT * FROM parents ORDER BY id'),
+        query('SELECT id, n FROM children WHERE parent = ? ORDER BY id', id),
+        query('SELECT id FROM children'),
+        query('SELECT * FROM tokens ORDER BY id'),
+        query('SELECT * FROM tokens ORDER BY id'),
+        query('SELECT * FROM journal ORDER BY id DESC LIMIT 3'),
+        query("SELECT count(*) AS n FROM parents WHERE name LIKE 'p%'"),
+        query('WITH p AS (SELECT updated_at FROM parents) SELECT count(*) AS n FROM p'),
+        query("SELECT name FROM pragma_table_info('children') ORDER BY cid"),
+        query(`SELECT value FROM json_each('[${id}, "a;"]') ORDER BY key`),
+        query('SELECT foreign_keys FROM pragma_foreign_keys'),
+        ofSession(query('SELECT name FROM sqlite_temp_schema ORDER BY name')),
+        ofCounters(query('SELECT last_insert_rowid() AS id, changes() AS changed')),
+        ofCounters(query('SELECT total_changes() AS changed')),
+        pick(this.#random, settingProbes),
+        query('PRAGMA foreign_keys'),
+        query('PRAGMA user_version'),
+      ],
+      [
+        query("SELECT rowid AS id FROM documents WHERE documents MATCH 'tea' ORDER BY 1"),
+        query('SELECT term, doc FROM words ORDER BY term'),
+        query(`SELECT id FROM boxes WHERE high > ${10 * id} ORDER BY id`),
+      ],
+    );
+  }
+
+  /** A statement that moves to an SQL thread. */
+  long(): Statement {
+    return this.#oneOf([
+      this.longRead(),
+      this.longRead(),
+      slowed(change('INSERT INTO journal (what) SELECT min(x) FROM c')),
+      slowed(change('INSERT INTO tokens (at) SELECT x FROM c WHERE x < 3')),
+    ]);
+  }
+
+  longRead(): Statement {
+    return slowed(query('SELECT min(x) + (SELECT count(*) FROM journal) AS n FROM c'));
+  }
+
+  setting(): Statement {
+    const value = pick(this.#random, ['ON', 'OFF']);
+    return ofSession(
+      plain(
+        pick(this.#random, [
+          'PRAGMA foreign_keys = OFF',
+          `pragma main.foreign_keys(${value})`,
+          `PRAGMA case_sensitive_like = ${value}`,
+          `PRAGMA ${pick(this.#random, switches)} = ${value}`,
+          `PRAGMA ${pick(this.#random, switches)} = ${value}`,
+        ]),
+      ),
+    );
+  }
+
+  /** The way to change a table that SQLite's manual describes. With foreign keys, its DROP TABLE would delete all children. */
+  rebuild(): Statement[] {
+    return [
+      ofSession(plain('PRAGMA foreign_keys = OFF')),
+      plain('BEGIN'),
+      plain(`CREATE TABLE rebuilt (${parentColumns})`),
+      slowed(change('INSERT INTO rebuilt SELECT * FROM parents WHERE (SELECT count(*) FROM c)')),
+      plain('DROP TABLE parents'),
+      plain('ALTER TABLE rebuilt RENAME TO parents'),
+      plain('COMMIT'),
+      ofSession(plain('PRAGMA foreign_keys = ON')),
+    ];
+  }
+
+  #temporary(): Statement {
+    return ofSession(
+      this.#oneOf([
+        plain('CREATE TEMP TABLE IF NOT EXISTS scratch (v)'),
+        plain('CREATE TABLE temp.scratch AS SELECT id AS v FROM parents ORDER BY id'),
+        change(`INSERT INTO scratch VALUES (${this.#serial++})`),
+        query('SELECT v FROM scratch ORDER BY v'),
+        plain(
+          "CREATE TEMP TRIGGER IF NOT EXISTS noted AFTER INSERT ON main.children BEGIN INSERT INTO journal (what) VALUES ('new child'); END",
+        ),
+      ]),
+    );
+  }
+
+  #schemaChange(): Statement {
+    return plain(
+      pick(this.#random, [
+        `PRAGMA user_version = ${this.#serial++}`,
+        `ALTER TABLE tokens ADD COLUMN c${this.#random.int(1, 2)} DEFAULT 7`,
+        'CREATE INDEX IF NOT EXISTS byparent ON notes (parent)',
+        'DROP INDEX byparent',
+        'CREATE TRIGGER ended AFTER INSERT ON notes BEGIN UPDATE spans SET end=1; UPDATE spans SET depth = CASE WHEN depth > 2 THEN 0 ELSE depth END; END',
+        'DROP TRIGGER IF EXISTS ended',
+      ]),
+    );
+  }
+
+  #failing(): Statement {
+    const twice = "INTO parents (name, n) VALUES ('twice', 1), ('twice', 2)";
+    return this.#oneOf([
+      change('INSERT INTO misspelt VALUES (1)'),
+      change(`INSERT ${twice}`),
+      change(`INSERT OR FAIL ${twice}`),
+      change(`INSERT OR ROLLBACK ${twice}`),
+      change('DELETE FROM children', 1),
+      change('UPDATE children SET n = ? WHERE id > ?', 1, 0, 0),
+      change('INSERT INTO journal (what) VALUES (?)'),
+      change(
+        'UPDATE children SET n = CASE WHEN id < 3 THEN 50 ELSE abs(-9223372036854775807 - 1) END',
+      ),
+      query('SELECT missing FROM parents'),
+    ]);
+  }
+
+  #oneOf(always: readonly Statement[], onVirtualTables: readonly Statement[] = []): Statement {
+    const isVirtual = this.hasVirtualTables && onVirtualTables.length > 0;
+    return pick(this.#random, isVirtual && this.#random.int(0, 3) === 0 ? onVirtualTables : always);
+  }
+}

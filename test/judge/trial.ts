@@ -1,0 +1,244 @@
+import { seededRandom } from '../../src/base/random.ts';
+import { NoAnswer, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
+import { until } from '../support/until.ts';
+import { ClientPoolFrontEnd, ClientSessionFrontEnd } from './front-ends/client.ts';
+import { CommandLineFrontEnd } from './front-ends/command-line.ts';
+import { LibsqlFrontEnd } from './front-ends/libsql.ts';
+import type { Place } from './front-ends/place.ts';
+import { PlainHttpFrontEnd } from './front-ends/plain-http.ts';
+import { valuesOf, WireFrontEnd } from './front-ends/wire.ts';
+import { Judge, Mismatch, shortly } from './judge.ts';
+import type { NativeSqlite } from './native.ts';
+import { type Block, type FrontEndName, type Program, programOf, type Step } from './program.ts';
+import type { Servers } from './servers.ts';
+import { plain, type Statement, settingProbes } from './statements.ts';
+import { type FrontEnd, isBroken, type Outcome, type Seen, type Told, textOf } from './told.ts';
+
+const frontEnds: Record<FrontEndName, (place: Place) => FrontEnd> = {
+  wire: (place) => new WireFrontEnd(place),
+  pipeline: (place) => new LibsqlFrontEnd(place, false),
+  cursor: (place) => new LibsqlFrontEnd(place, true),
+  'client session': (place) => new ClientSessionFrontEnd(place, true),
+  'client with one connection': (place) => new ClientSessionFrontEnd(place, false),
+  'client pool': (place) => new ClientPoolFrontEnd(place),
+  'plain HTTP': (place) => new PlainHttpFrontEnd(place),
+  'dqlited sql': (place) => new CommandLineFrontEnd(place),
+};
+
+/** A server ends a stream after ten seconds of silence. On a busy machine a client may be silent for so long. */
+const LONG_SILENCE_MS = 5000;
+
+/** What all trials of a run share. */
+export interface Court {
+  readonly servers: Servers;
+  readonly native: NativeSqlite;
+  /** The `dqlited` under test. */
+  readonly program: string;
+  readonly count: (name: FrontEndName, outcome: Outcome, statements: number) => void;
+}
+
+interface Client {
+  readonly name: FrontEndName;
+  /** Names the client in the printed program, and its connection to native SQLite. */
+  readonly label: string;
+  readonly frontEnd: FrontEnd;
+  sessionBeganAt: number;
+  askedAt: number;
+  /** Nobody knows how far a lost statement has come, and so what `last_insert_rowid()` and `changes()` are after it. */
+  knowsCounters: boolean;
+}
+
+/** Runs the program of one seed on a database of its own, and has each answer judged. */
+export class Trial {
+  /** The program as far as it has run, with its answers. */
+  readonly transcript: string[] = [];
+  readonly #court: Court;
+  readonly #program: Program;
+  readonly #database: string;
+  readonly #clients: Client[];
+  readonly #judge: Judge;
+  #notes: string[] = [];
+
+  private constructor(court: Court, seed: number, judge: Judge) {
+    this.#court = court;
+    this.#judge = judge;
+    this.#program = programOf(seed);
+    this.#database = `seed${seed}`;
+    const place: Place = {
+      servers: court.servers,
+      program: court.program,
+      database: this.#database,
+      random: seededRandom(seed),
+      note: (text) => this.#notes.push(text),
+    };
+    this.#clients = this.#program.clients.map((name, at) => ({
+      name,
+      label: `${'ABC'[at]} (${name})`,
+      frontEnd: frontEnds[name](place),
+      sessionBeganAt: 0,
+      askedAt: 0,
+      knowsCounters: this.#program.hasCounters,
+    }));
+  }
+
+  static async of(court: Court, seed: number): Promise<Trial> {
+    return new Trial(court, seed, await Judge.create(court.native));
+  }
+
+  /** @throws Mismatch */
+  async run(): Promise<void> {
+    try {
+      await this.#createSchema();
+      for (const block of this.#program.blocks) await this.#runBlock(block);
+      await this.#checkContent();
+    } finally {
+      for (const { frontEnd } of this.#clients) await frontEnd.endSession();
+      await this.#judge.close();
+    }
+    // Thousands of databases would make each restart of a server slower.
+    await this.#withWriteLock((connection) => connection.exec('PRAGMA delete_database'));
+  }
+
+  async #createSchema(): Promise<void> {
+    const statements = this.#program.schema;
+    await this.#withWriteLock(async (connection) => {
+      const tables = await connection.query('SELECT 1 FROM sqlite_schema');
+      if (tables.length === 0) await connection.exec(textOf(statements));
+    });
+    await this.#judge.hear('schema', { statements, outcome: 'done' });
+  }
+
+  async #runBlock(block: Block): Promise<void> {
+    const owner = block[0]?.client ?? 0;
+    const { label } = this.#clients[owner] as Client;
+    for (const step of block) {
+      const isWhole = await this.#runStep(step);
+      if (!isWhole && step.client === owner) break;
+    }
+    if (this.#judge.inTransaction(label))
+      await this.#runStep({ client: owner, statements: [plain('ROLLBACK')] });
+  }
+
+  /** Returns false when something was lost or is in doubt. */
+  async #runStep({ client: at, statements: all, fault, isBeside, isLast }: Step): Promise<boolean> {
+    const client = this.#clients[at] as Client;
+    const { servers } = this.#court;
+    const statements = all.filter(
+      ({ usesCounters }) => client.knowsCounters || usesCounters !== true,
+    );
+    if (statements.length === 0) return true;
+    if (fault !== undefined)
+      this.transcript.push(
+        `-- ${fault.kind}, ${fault.afterMs === 'before' ? 'before' : 'during'} the next request`,
+      );
+    if (fault?.afterMs === 'before') await servers.disturb(fault.kind);
+    let disturbance = Promise.resolve();
+    const told = await this.#ask(client, statements, () => {
+      if (typeof fault?.afterMs === 'number')
+        disturbance = servers.disturb(fault.kind, fault.afterMs);
+      return disturbance;
+    });
+    await disturbance;
+    const isInDoubt = told.some(({ outcome }) => outcome === 'unknown');
+    // A session that goes on after an unknown outcome must still have its settings.
+    if (isInDoubt && client.frontEnd.hasSession) await this.#ask(client, settingProbes);
+    if (isInDoubt || isLast === true) {
+      await client.frontEnd.endSession();
+      await this.#noteEnd(client);
+    }
+    if (!told.some(isBroken)) return true;
+    if (isBeside !== true && !this.#judge.inTransaction(client.label)) await this.#checkContent();
+    return false;
+  }
+
+  async #ask(
+    client: Client,
+    statements: readonly Statement[],
+    underWay = async () => {},
+  ): Promise<Told[]> {
+    const { frontEnd, label, name } = client;
+    if (!frontEnd.hasSession) client.sessionBeganAt = client.askedAt = performance.now();
+    const silentSince = client.askedAt;
+    client.askedAt = performance.now();
+    this.#notes = [];
+    const told = await frontEnd.send(statements, underWay);
+    this.transcript.push(`-- ${[label, ...this.#notes].join(', ')}`, ...told.flatMap(linesOf));
+    for (const one of told) {
+      this.#court.count(name, one.outcome, one.statements.length);
+      await this.#judge.hear(label, client.knowsCounters ? one : withoutIds(one));
+      if (!isBroken(one)) continue;
+      client.knowsCounters = false;
+      const isExcused =
+        /run it again|RESPONSE_TOO_LARGE|too large/.test(one.error ?? '') ||
+        performance.now() - silentSince > LONG_SILENCE_MS ||
+        (await this.#court.servers.wasDisturbedSince(client.sessionBeganAt));
+      if (!isExcused) throw new Mismatch(`told ${one.error}, but the leader has not changed`);
+    }
+    if (!frontEnd.hasSession) await this.#noteEnd(client);
+    return told;
+  }
+
+  async #noteEnd(client: Client): Promise<void> {
+    client.knowsCounters = this.#program.hasCounters;
+    this.transcript.push(`-- the session of ${client.label} has ended`);
+    await this.#judge.endSession(client.label);
+  }
+
+  /** Compares the whole database. The write lock makes sure that no write is still on its way. */
+  async #checkContent(): Promise<void> {
+    const statements = this.#program.content;
+    const seen = await this.#withWriteLock(async (connection) => {
+      const all: Seen[] = [];
+      for (const { sql } of statements) all.push({ rows: valuesOf(await connection.query(sql)) });
+      return all;
+    });
+    this.transcript.push('-- the content is compared');
+    await this.#judge.hear('content', { statements, outcome: 'done', seen });
+    await this.#judge.endSession('content');
+    await this.#judge.settle();
+  }
+
+  /** Runs a transaction on a new connection, again and again until it commits. */
+  async #withWriteLock<T>(work: (connection: SqlConnection) => Promise<T>): Promise<T> {
+    let result: T | undefined;
+    let failure: unknown;
+    const attempt = async (): Promise<boolean> => {
+      const connection = await this.#court.servers.connect(this.#database);
+      try {
+        await connection.exec('BEGIN IMMEDIATE');
+        result = await work(connection);
+        await connection.exec('COMMIT');
+        return true;
+      } catch (error) {
+        failure = error;
+        const isPassing =
+          error instanceof WireFailure && [5, 9, 12, 10250, 10506].includes(error.code);
+        if (isPassing || error instanceof NoAnswer) return false;
+        throw error;
+      } finally {
+        connection.close();
+      }
+    };
+    await until(attempt, () => `a transaction commits, not ${failure}`);
+    return result as T;
+  }
+}
+
+function withoutIds(told: Told): Told {
+  return { ...told, seen: told.seen?.map((seen) => ({ ...seen, lastId: undefined })) };
+}
+
+function linesOf({ statements, outcome, seen = [], error }: Told): string[] {
+  const lines = statements.map(({ sql, args = [], hasRows, hasCounts }, at) => {
+    const { rows, changes, lastId } = seen[at] ?? {};
+    const remarks = [
+      args.length > 0 && `with ${shortly(args)}`,
+      hasRows === true && rows !== undefined && `rows ${shortly(rows)}`,
+      hasCounts === true && changes !== undefined && `changes ${changes}, last id ${lastId}`,
+    ].filter(Boolean);
+    return remarks.length > 0 ? `${sql}; -- ${remarks.join(', ')}` : `${sql};`;
+  });
+  return outcome === 'done'
+    ? lines
+    : [...lines, `--   ${outcome} (${statements.length}): ${error}`];
+}
