@@ -6,6 +6,7 @@
  */
 const longFiles = [
   'sim/',
+  'judge/',
   'packaging/',
   'mixed/',
   'interop/',
@@ -52,6 +53,7 @@ const longFiles = [
 /** Files of the long folders that always run, so that a person's run has some tests of each kind. */
 const shortFiles = [
   'sim/sim',
+  'judge/judge',
   'cluster/http',
   'durability/kill',
   'archive/simulation',
@@ -71,6 +73,7 @@ const filesThatRunAlone = [
 /** The tests that CI may skip: the file, and the reason that the test gives. Any other skip fails the run. */
 const allowedSkips: readonly (readonly [file: string, reason: string])[] = [
   ['packaging/container', 'takes minutes: runs with IMAGE_BUILDS=1'],
+  ['interop/migrations', 'takes minutes: runs with PAYLOAD=1'],
   ['server/daemon', 'Node.js 22 and newer need no addon for these sockets'],
 ];
 
