@@ -12,8 +12,9 @@ import { LeaderAccess } from '../admin/leader-access.ts';
 import { Failure, isExpected, UsageError } from '../base/errors.ts';
 import { nameOfText, textOfName } from '../protocol/kinds.ts';
 import { placeSqliteFile, targetOf } from '../server/offline/whole-file.ts';
+import { address as anyAddress } from '../server/settings/setting-kinds.ts';
 import { exitCode } from './failure.ts';
-import { type ServersOptions, withServers } from './shared-options.ts';
+import { parserOf, type ServersOptions, withServers } from './shared-options.ts';
 import { describeMissing } from './sqlite-file/missing-features.ts';
 import { print, say, type Terminal } from './terminal.ts';
 
@@ -35,7 +36,7 @@ export function addDumpCommand(program: Command, terminal: Terminal): void {
     .description('copy a database to an SQLite file')
     .argument('[database]', 'name of the database')
     .argument('[file]', 'file to write, "-" for stdout (default: the name of the database)')
-    .option('--from <ADDRESS>', 'copy from this server instead of the leader')
+    .option('--from <ADDRESS>', 'copy from this server instead of the leader', parserOf(anyAddress))
     .option('--all', 'copy every database into a directory (default: the current one)')
     .addHelpText(
       'after',

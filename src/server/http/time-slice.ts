@@ -33,11 +33,27 @@ export function giveWay(work: number): Promise<void> | undefined {
 
 /** Does work to its end, and gives way between its parts. */
 export async function inSlices<Result>(work: Work<Result>): Promise<Result> {
+  return atOnceIfShort(work);
+}
+
+/** Like `inSlices`, but returns a promise only when the work had to give way. For the path of every request. */
+export function atOnceIfShort<Result>(work: Work<Result>): Result | Promise<Result> {
+  const step = untilPause(work);
+  return step instanceof Promise ? afterPause(work, step) : step.value;
+}
+
+async function afterPause<Result>(work: Work<Result>, pause: Promise<void>): Promise<Result> {
+  let step: ReturnType<typeof untilPause<Result>> = pause;
+  for (; step instanceof Promise; step = untilPause(work)) await step;
+  return step.value;
+}
+
+function untilPause<Result>(work: Work<Result>): IteratorReturnResult<Result> | Promise<void> {
   for (;;) {
     const step = work.next();
-    if (step.done === true) return step.value;
+    if (step.done === true) return step;
     const pause = giveWay(step.value);
-    if (pause !== undefined) await pause;
+    if (pause !== undefined) return pause;
   }
 }
 

@@ -9,7 +9,7 @@ import { TransactionLost } from '../sessions/outcomes.ts';
 import { runScript } from '../sessions/run-script.ts';
 import { runSteps } from '../sessions/run-steps.ts';
 import { toldError } from '../sessions/told-error.ts';
-import { inSlices, type Work } from '../time-slice.ts';
+import { atOnceIfShort, type Work } from '../time-slice.ts';
 import { runStatement } from './arguments.ts';
 import { runBatch, type StepRunner, stepsFrom } from './batch.ts';
 import { type Fields, fieldsOf, textOf } from './input.ts';
@@ -48,7 +48,8 @@ export async function runPipeline(
   const run = async (i: number): Promise<void> => {
     try {
       options.size.keep(RESULT_BYTES);
-      actions[i] ??= await inSlices(actionOf(requests[i], stream, options));
+      const action = actions[i] ?? atOnceIfShort(actionOf(requests[i], stream, options));
+      actions[i] = action instanceof Promise ? await action : action;
       const response = await actions[i]();
       results[i] = enclosed('{"type":"ok","response":', response, '}');
     } catch (error) {

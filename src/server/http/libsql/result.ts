@@ -4,6 +4,8 @@ import type { Ran, Rows, RowsReader } from '../sessions/wire-session.ts';
 import { giveWay } from '../time-slice.ts';
 import { stringText, valueText } from './values.ts';
 
+const SHORT_LENGTH = 256;
+
 /** The columns of a result, as JSON. */
 export function columnsText({ columns }: Rows): Text {
   const texts = columns.map(({ name, declaredType }) => {
@@ -61,8 +63,8 @@ export class ResultText implements RowsReader {
   }
 
   #add(piece: string): Promise<void> | undefined {
-    // This call also makes one string of the many small ones from which the piece was joined.
-    this.#size.add(Buffer.byteLength(piece));
+    // `byteLength` also makes one string of the many small ones from which a long piece was joined.
+    this.#size.add(piece.length < SHORT_LENGTH ? piece.length : Buffer.byteLength(piece));
     this.#pieces.push(piece);
     return giveWay(piece.length);
   }

@@ -14,7 +14,7 @@ import {
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
 import { type Bound, memoryOf, noNames } from '../sessions/bound-statement.ts';
-import { inSlices, STEP_WORK, type Work } from '../time-slice.ts';
+import { atOnceIfShort, STEP_WORK, type Work } from '../time-slice.ts';
 import { checkScript } from './script-checks.ts';
 
 /** The statements of a request. */
@@ -31,7 +31,7 @@ export async function statementsFrom(
   maxStatementBytes: number,
 ): Promise<Statements> {
   const body = await exchange.body();
-  const statements = await inSlices(
+  const statements = await atOnceIfShort(
     isJson(body, exchange)
       ? fromJson(await parseJson(body, exchange.memory), exchange)
       : fromText(body, maxStatementBytes, exchange),
