@@ -37,7 +37,7 @@ t.test('the commands that look into a running server, and change it', async (t) 
   t.equal(auditOf(daemon.log(), 'client interrupted').length, 1, 'nothing else was ended');
 
   t.match(await run('settings', 'slow-statement'), { out: /slow-statement +1000 / });
-  t.match(await run('settings', 'slow-statement', 'soon'), { code: 2, err: /an integer/ });
+  t.match(await run('settings', 'slow-statement', 'soon'), { code: 2, err: /must be a time/ });
   t.match(await run('settings', 'address', 'a:1'), { code: 2, err: /needs a restart/ });
   t.match(await run('settings', 'nothing'), { code: 2, err: /there is no setting/ });
   t.equal((await run('settings', 'slow-statement', '1')).code, 0);
