@@ -141,6 +141,11 @@ export class ClientSession {
     this.#state = state;
   }
 
+  /** The client has ended a transaction that was lost, so nothing can rely on it any more. Lost temporary tables stay an error. */
+  forgetLostTransaction(): void {
+    if (this.#state.irreplaceable === 0) this.#lost = undefined;
+  }
+
   /** The transaction is gone, and the client has not heard of it: no statement runs any more. */
   giveUp(): void {
     this.#lost ??= new TransactionLost(
