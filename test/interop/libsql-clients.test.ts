@@ -62,7 +62,8 @@ async function startNginx(
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (one) => `${one}_temp_path ${folder};`,
   );
-  const main = `daemon off; master_process off; pid ${folder}/pid; events {}`;
+  // Debian lacks the group that this build uses by default. Other users than root stay who they are.
+  const main = `user root root; daemon off; master_process off; pid ${folder}/pid; events {}`;
   const file = join(folder, 'nginx.conf');
   writeFileSync(file, `${main} http { access_log off; ${paths.join(' ')}\n${recipe}}`);
   const log = join(folder, 'log');

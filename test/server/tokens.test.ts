@@ -56,7 +56,7 @@ t.test('every route answers each kind of token as it should', async (t) => {
     return method === 'POST' && /^\/(db\/)?(:database)?$/.test(path) ? text : undefined;
   };
   const isOpen =
-    /^\/(livez|readyz|metrics)$|\/(health|version|info|ReplicationLog\/:call)$|admission/;
+    /^\/(livez|readyz|metrics)$|\/(health|version|info|export\/1|sync\/.*|ReplicationLog\/:call)$|admission/;
   let written = 0;
   for (const server of [leader, follower]) {
     for (const { method, path, needs } of allRoutes()) {

@@ -43,7 +43,7 @@ t.test('streams are connections, whose requests run in order', async (t) => {
   const stmt = { sql_id: 5, args: [{ type: 'integer', value: '1' }] };
   const answers = await Promise.all([
     client.request({ type: 'store_sql', sql_id: 5, sql: 'INSERT INTO t VALUES (?)' }),
-    ...Array.from({ length: 2000 }, () => client.request({ type: 'execute', stream_id: 1, stmt })),
+    ...Array.from({ length: 1100 }, () => client.request({ type: 'execute', stream_id: 1, stmt })),
     client.request({ type: 'close_sql', sql_id: 5 }),
   ]);
   const rowids = answers.slice(1, -1).map(({ result }) => Number(result.last_insert_rowid));

@@ -31,17 +31,25 @@ export function serverRoutes(version: string): readonly Route[] {
       needs: 'nothing',
       handle: refuseReplica,
     },
-    { method: 'GET', path: '/info', needs: 'nothing', handle: refuseSync },
+    // After an error here a replica would try gRPC, whose errors it does not show to its user.
+    {
+      method: 'GET',
+      path: '/info',
+      needs: 'nothing',
+      handle: (exchange) => exchange.json({ current_generation: 1 }),
+    },
+    { method: 'GET', path: '/export/1', needs: 'nothing', handle: refuseSync },
+    { method: 'GET', path: '/sync/:generation/:from/:to', needs: 'nothing', handle: refuseSync },
   ];
   return belowDatabases(rows.map((row) => ({ ...row, leavesName: true })));
 }
 
-/** The first request of a replica that also writes to its file. */
+/** A replica asks for the whole database, or for the newest part of it. */
 function refuseSync(): never {
-  throw new HttpError(501, 'NO_REPLICAS', noReplicas);
+  throw new HttpError(400, 'NO_REPLICAS', noReplicas);
 }
 
-/** Other replicas speak gRPC-Web, which has its errors in headers. */
+/** Older replicas speak gRPC-Web, which has its errors in headers. */
 function refuseReplica(exchange: Exchange): void {
   exchange.response.setHeader('grpc-status', UNIMPLEMENTED);
   exchange.response.setHeader('grpc-message', noReplicas);
