@@ -160,7 +160,7 @@ t.test(
       const values = JSON.parse(body).map(({ value }: { value: number }) => value);
       t.strictSame(load.compare(values), allWell, `${database}: nothing is lost or doubled`);
       const errors = load.failed.map(({ error }) => error.message);
-      t.ok(errors.length <= 2, `${database}: only writes under way have failed: ${errors}`);
+      t.ok(errors.length <= 5, `${database}: only writes under way have failed: ${errors}`);
     }
   },
 );

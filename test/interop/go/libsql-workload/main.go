@@ -2,6 +2,7 @@
 package main
 
 import (
+	"context"
 	"database/sql"
 	"encoding/json"
 	"io"
@@ -37,6 +38,16 @@ func main() {
 		io.Copy(io.Discard, os.Stdin)
 		close(ended)
 	}()
+	// On a connection of its own, database/sql does not send a statement again when a WebSocket breaks.
+	insert := func(value int) error {
+		connection, err := database.Conn(context.Background())
+		if err != nil {
+			return err
+		}
+		defer connection.Close()
+		_, err = connection.ExecContext(context.Background(), "INSERT INTO load VALUES (?)", value)
+		return err
+	}
 	for value := 0; ; value++ {
 		select {
 		case <-ended:
@@ -44,7 +55,7 @@ func main() {
 		case <-time.After(20 * time.Millisecond):
 		}
 		line := map[string]any{"value": value}
-		if _, err := database.Exec("INSERT INTO load VALUES (?)", value); err != nil {
+		if err := insert(value); err != nil {
 			line["error"] = err.Error()
 		}
 		output.Encode(line)
