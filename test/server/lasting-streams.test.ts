@@ -30,7 +30,9 @@ async function stateAt(url: string, { baton }: LibsqlStream): Promise<string> {
 }
 
 t.test('a silent stream ends only when it has a transaction or temporary tables', async (t) => {
-  const [plain, read, written, open, temporary] = await Promise.all([1, 2, 3, 4, 5].map((rowid) => used(rowid)));
+  const [plain, read, written, open, temporary] = await Promise.all(
+    [1, 2, 3, 4, 5].map((rowid) => used(rowid)),
+  );
   const rows =
     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200) SELECT printf('%.1000c', 'x') FROM n";
   // These cursors name their batons before they have ended.
@@ -103,18 +105,24 @@ t.test('a follower creates, copies and drops databases', async (t) => {
   });
 });
 
-t.test('streams outlive the leader, and a WebSocket goes on after its lost transaction', async (t) => {
-  const leader = await cluster.leader();
-  const other = cluster.nodes.find((node) => node !== leader)?.address;
-  const stream = await used(7, `http://${leader.address}/app`);
-  const client = await HranaSocket.withStream(`ws://${other}/app`);
-  t.teardown(() => client.socket.close());
-  const insert = (rowid: number) => `INSERT INTO t (rowid) VALUES (${rowid})`;
-  for (const text of ['PRAGMA recursive_triggers = ON', 'BEGIN', insert(80)]) await client.value(text);
-  await leader.process.kill();
-  t.equal(await stateAt(`http://${other}/app`, stream), '7,1,1');
-  const rest = await Promise.all([insert(81), insert(82), 'COMMIT'].map((text) => client.value(text)));
-  t.strictSame(rest, Array(3).fill('TRANSACTION_LOST'));
-  t.equal(await client.value('SELECT count(*) FROM t WHERE rowid >= 80'), '0');
-  t.equal(await client.value('PRAGMA recursive_triggers'), '1');
-});
+t.test(
+  'streams outlive the leader, and a WebSocket goes on after its lost transaction',
+  async (t) => {
+    const leader = await cluster.leader();
+    const other = cluster.nodes.find((node) => node !== leader)?.address;
+    const stream = await used(7, `http://${leader.address}/app`);
+    const client = await HranaSocket.withStream(`ws://${other}/app`);
+    t.teardown(() => client.socket.close());
+    const insert = (rowid: number) => `INSERT INTO t (rowid) VALUES (${rowid})`;
+    for (const text of ['PRAGMA recursive_triggers = ON', 'BEGIN', insert(80)])
+      await client.value(text);
+    await leader.process.kill();
+    t.equal(await stateAt(`http://${other}/app`, stream), '7,1,1');
+    const rest = await Promise.all(
+      [insert(81), insert(82), 'COMMIT'].map((text) => client.value(text)),
+    );
+    t.strictSame(rest, Array(3).fill('TRANSACTION_LOST'));
+    t.equal(await client.value('SELECT count(*) FROM t WHERE rowid >= 80'), '0');
+    t.equal(await client.value('PRAGMA recursive_triggers'), '1');
+  },
+);

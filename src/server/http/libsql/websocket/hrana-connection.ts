@@ -168,7 +168,8 @@ export class HranaConnection implements MessageUser {
     const action = await inSlices(actionOf(request, parts, options));
     const sql = request.type === 'execute' ? sqlFrom(request.stmt, this.#texts) : '';
     const control = transactionControlOf(sql)?.action;
-    if (control !== 'commit' && control !== 'rollback') return { answer: stream.run(identity, action) };
+    if (control !== 'commit' && control !== 'rollback')
+      return { answer: stream.run(identity, action) };
     // The client for Go puts the stream back into its pool, whatever the answer is.
     const ending = async (): Promise<Text> => {
       try {
