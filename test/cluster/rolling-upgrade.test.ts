@@ -53,7 +53,12 @@ for (const { commit, version } of releases()) {
 
       const leader = await cluster.leader();
       await restart(leader, older);
-      await cluster.untilApplied();
+      // The writes go on, so the servers are hardly ever at the same entry.
+      const { commitIndex } = await cluster.status(await cluster.leader());
+      await until(
+        async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
+        () => 'the older server has caught up',
+      );
       t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
       await restart(leader, undefined);
 
