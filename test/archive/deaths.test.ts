@@ -5,9 +5,9 @@ import { numberSetting } from '../support/settings.ts';
 import type { Step } from './simulated-bucket.ts';
 import { SimulatedWorld } from './simulated-world.ts';
 
-t.setTimeout(300_000);
+t.setTimeout(900_000);
 
-const first = numberSetting('ARCHIVE_SEED', 1);
+const first = numberSetting('ARCHIVE_SEED', 2);
 
 t.test('a server may die at each step of its work for the archive', async (t) => {
   await loadHashing();

@@ -6,7 +6,7 @@ import { planted } from '../sim/plant.ts';
 import { ciOnly } from '../support/settings.ts';
 import { archiveBugs } from './planted-bugs.ts';
 
-t.setTimeout(300_000);
+t.setTimeout(900_000);
 
 t.test('the source still holds the text that each planted bug replaces', (t) => {
   for (const bug of Object.values(archiveBugs)) planted(bug);

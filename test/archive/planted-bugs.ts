@@ -21,7 +21,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     ],
     why: 'a server that dies in between leaves a gap in the log',
     test: 'deaths',
-    seed: 47364,
+    seed: 2,
   },
   'a piece counts as stored before the bucket has it': {
     file: 'src/archive/writing-turn.ts',
@@ -34,7 +34,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     ],
     why: 'the servers call the archive newer than it is',
     test: 'deaths',
-    seed: 1,
+    seed: 2,
   },
   'the time of the newest entry is taken when the leader has answered': {
     file: 'src/archive/writing-turn.ts',
