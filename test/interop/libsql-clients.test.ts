@@ -4,16 +4,14 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { TlsDialer } from '../../src/server/tls/tls-dialer.ts';
 import { allWell } from '../cluster/acknowledgements.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
-import { TestAuthority, type TestCertificate } from '../support/certificates.ts';
+import type { TestCertificate } from '../support/certificates.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { lastingPort } from '../support/ports.ts';
-import { TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
 import { ask } from '../support/web-client.ts';
+import { publicCluster } from './public-cluster.ts';
 import { condaPrograms, goProgram, nodePackages, pythonProgram } from './tools.ts';
 import { Workload } from './workload.ts';
 
@@ -85,24 +83,7 @@ t.test(
   'clients with a token lose nothing when the leader dies, at a follower and behind nginx',
   { skip },
   async (t) => {
-    const folder = await temporaryDirectory(t);
-    const server = await (await TestAuthority.create(join(folder, 'own'))).issue('server', true);
-    const web = await (await TestAuthority.create(join(folder, 'public'))).issue('web', true);
-    const signer = new TokenSigner();
-    const cluster = await TestCluster.empty(t, [
-      ...[
-        ...server.flags,
-        ...signer.flagsWith(join(folder, 'jwt.pub')),
-        '--trusted-proxy',
-        '127.0.0.1',
-      ],
-      ...['--http-tls-cert', web.files.cert, '--http-tls-key', web.files.key],
-    ]);
-    cluster.dial = new TlsDialer(server.texts, { required: true }).dial;
-    const ports = [await lastingPort(), await lastingPort(), await lastingPort()];
-    for (const [i, port] of ports.entries())
-      await cluster.add(i + 1, ['--http', `127.0.0.1:${port}`]);
-    await cluster.untilRoles({ voter: 3 });
+    const { cluster, ports, signer, web } = await publicCluster(t);
     const leader = await cluster.leader();
     const addresses = {
       follower: `localhost:${ports[leader.id % 3]}`,
