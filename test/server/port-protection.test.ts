@@ -18,6 +18,7 @@ async function decide(
     listen,
     isNew,
     directory: {
+      path: '/nonexistent',
       hasServedTls: async () => hadTls,
       markTls: async () => {
         seen.marked = true;
