@@ -126,6 +126,24 @@ t.test('an INTERRUPT during a move ends the query, and not its transaction', asy
   t.equal(await client.query('SELECT v FROM t'), '1');
 });
 
+t.test('the statement after an interrupted query gets its own answer', async (t) => {
+  const { client, harness } = await open('CREATE TABLE t(v)');
+  await client.exec('BEGIN; INSERT INTO t VALUES (1)');
+  await client.query(long);
+  // The thread makes all rows and its last message while the session waits for the client.
+  client.stalled = true;
+  client.send(request.querySql(`${numbers(7000)} SELECT i FROM n`, []));
+  client.bufferedBytes = 2 ** 23;
+  await harness.settle();
+  client.send(request.interrupt());
+  client.drain();
+  await harness.settle();
+  t.equal(client.messages.splice(0).at(-1)[4], 8, 'the INTERRUPT is answered');
+  t.equal(await client.exec('INSERT INTO t VALUES (2)'), 'result 2 1');
+  await client.exec('COMMIT');
+  t.equal(await client.query('SELECT v FROM t'), '1 2');
+});
+
 t.test('a transaction keeps its version when a write to a temporary table moves', async (t) => {
   const { client, harness } = await open('CREATE TABLE t(v); CREATE TEMP TABLE mine(v)');
   await client.exec('BEGIN');

@@ -57,14 +57,19 @@ function* repeatOnThread(
     if (done.type !== 'done') throw DqliteError.of('engineRestarted');
     return { done, rows: undefined };
   } catch (error) {
-    const isOpen = running?.open ?? !connection.autocommit;
+    const isOpen = running === undefined ? !connection.autocommit : isHeld(running);
     throw isOpen ? error : lostOnTheWay(open, error);
   } finally {
     unpin?.();
-    if (running?.open === true) threads.moves = false;
+    if (running !== undefined && isHeld(running)) threads.moves = false;
     else if (connection.autocommit) open.releaseMoved();
     else open.releaseLock();
   }
+}
+
+/** The thread has the transaction, and is ready for its next statement. */
+function isHeld({ open, unfinished }: ThreadStatement): boolean {
+  return open && !unfinished;
 }
 
 /** Runs a statement of a session whose transaction is on an SQL thread. Undefined: the rows are sent. */
@@ -113,12 +118,13 @@ function* finish(
     if (wanted !== 'stream') return yield* answerOf(session, open, running);
     yield* sendRows(session, open, running);
     // After an INTERRUPT: the next statement can only begin when this one has ended.
-    while (running.running) yield* untilNext(session, open, running);
+    while (running.unfinished) yield* untilNext(session, open, running);
     if (!running.open)
       open.rolledBackBy = DqliteError.of('notRepeated', 'a query did not stop in time');
     return undefined;
   } catch (error) {
-    if (error instanceof DqliteError && error.code === 'notRepeated') {
+    // When the session has stopped waiting, nobody knows what the statement has done to the transaction.
+    if (running.unfinished || (error instanceof DqliteError && error.code === 'notRepeated')) {
       open.releaseMoved();
       throw lostOnTheWay(open, error);
     }
@@ -132,7 +138,7 @@ function* untilNext(session: Session, open: OpenDatabase, running: ThreadStateme
   try {
     yield* nextMessage(session, open, running);
   } catch (error) {
-    if (running.running) throw error;
+    if (running.unfinished) throw error;
   }
 }
 

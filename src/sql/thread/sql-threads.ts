@@ -27,6 +27,8 @@ export interface SqlThreads {
 export interface ThreadStatement {
   /** The last message of the present statement has not arrived. */
   readonly running: boolean;
+  /** `take` has not returned the last message of the present statement. Until it has, no other statement may begin. */
+  readonly unfinished: boolean;
   /** When a thread has begun the present statement. Undefined: it waits for a thread. */
   readonly beganAt: Instant | undefined;
   /** The version that the first statement reads. One with `isBeside` gets the newest version when a thread begins it. */

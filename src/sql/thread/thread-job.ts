@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.ts';
 import type { ErrorName } from '../../base/errors.ts';
 import type { Instant } from '../../base/ids.ts';
 import type { Version } from '../../vfs/version.ts';
@@ -54,6 +55,10 @@ export class ThreadJob implements ThreadStatement {
     return this.#running;
   }
 
+  get unfinished(): boolean {
+    return this.#running || this.#messages.length > 0;
+  }
+
   get version(): Version {
     return this.first.version;
   }
@@ -91,6 +96,7 @@ export class ThreadJob implements ThreadStatement {
   }
 
   next(statement: LongStatement): void {
+    assert(!this.unfinished, 'a statement never gets the messages of the one before');
     this.#pin(statement);
     Atomics.store(this.stop, 0, 0);
     this.stoppedBy = undefined;
