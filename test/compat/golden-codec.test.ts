@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
-import { WireError } from '../../src/base/errors.ts';
+import { DqliteError, WireError } from '../../src/base/errors.ts';
 import { type Frame, Framer } from '../../src/protocol/framer.ts';
 import { decodeParameters, encodeParameters } from '../../src/protocol/parameters.ts';
 import { decodeRequest, type Request, requests } from '../../src/protocol/requests.ts';
@@ -122,7 +122,7 @@ function replay(topic: string, recorded: readonly Recorded[], tally: Tally): voi
       if (direction === 'c2s') replayRequest(topic, name, bytes, connection, tally);
       else replayResponse(topic, name, bytes, connection, tally);
     } catch (error) {
-      if (!(error instanceof WireError)) throw error;
+      if (!(error instanceof WireError || error instanceof DqliteError)) throw error;
       if (!malformed.has(name)) tally.wrong.push(`${topic} ${name}: ${error.message}`);
       tally.malformed++;
       connection.broken = true;

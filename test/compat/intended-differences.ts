@@ -31,6 +31,7 @@ const reasons = {
     'Before the server closes a connection because of a message that is too large, it sends an error with the size and the limit.',
   noAnonymousDatabase:
     'A database must have a name, because it is replicated. OPEN refuses an empty name and ":memory:".',
+  toldLongName: 'OPEN with a name that is too long gets an error that names the limit.',
   currentColumns:
     'When a compiled query runs for the first time after the schema has changed, the answer already has the new columns.',
   freedStatement: 'The id of a finalized statement is an unknown id.',
@@ -109,6 +110,12 @@ const sessions: readonly IntendedDifference[] = [
     case: 'first run after ALTER',
     ours: 'ROWS ["a","b"] (1:1, 1:5) done',
     why: 'currentColumns',
+  },
+  {
+    file: '05-errors',
+    case: 'open name of 505 bytes',
+    ours: 'FAILURE 14 "the name of a database has 504 bytes at most"',
+    why: 'toldLongName',
   },
   { file: '06-framing', case: 'words=0', ours: 'connection closed', why: 'endOfMessage' },
   {

@@ -44,7 +44,9 @@ async function replay(events: readonly Recorded[]) {
     }
     if (bytes.length === 0) {
       if (note.startsWith('SERVER CLOSED') && !client.closed) {
-        differences.push(difference(name, connection, 'connection closed', 'not closed'));
+        const instead = client.messages.shift();
+        const actual = instead === undefined ? 'not closed' : described(instead);
+        differences.push(difference(name, connection, 'connection closed', actual));
       }
       compared++;
       continue;

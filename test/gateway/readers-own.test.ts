@@ -174,7 +174,7 @@ t.test(
     const modules = (await one.query('SELECT name FROM pragma_module_list')).split(' ');
     t.same(
       modules.filter((name) => !name.startsWith('pragma_')).sort(),
-      'bytecode dbstat fts5 fts5vocab rtree rtree_i32 sqlite_dbpage sqlite_stmt tables_used'.split(
+      'bytecode dbstat fts5 fts5vocab generate_series rtree rtree_i32 sqlite_dbpage sqlite_stmt tables_used vector_top_k'.split(
         ' ',
       ),
       'add a module that shows the state of its connection to src/sql/connection-uses.ts',
