@@ -5,7 +5,7 @@ import { connect, type Database } from '../../packages/client/src/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';
 
-t.setTimeout(120_000);
+t.setTimeout(600_000);
 
 const rows = 6000;
 /** The database takes 24 MiB. Of a transaction 4 MiB are in memory at a time. */
@@ -17,7 +17,13 @@ const numbers = (count: number): string =>
 /** Starts a server, and opens a database with a table `t`. */
 async function open(directory: string): Promise<{ daemon: DaemonOf; database: Database }> {
   const daemon = await startDaemon({ directory, flags });
-  const database = await connect({ servers: [daemon.address], database: 'd', connections: 1 });
+  // SQL threads have a low priority, so other tests can hold a long statement up for minutes.
+  const database = await connect({
+    servers: [daemon.address],
+    database: 'd',
+    connections: 1,
+    timeoutMs: 300_000,
+  });
   await database.exec('CREATE TABLE t(a INTEGER PRIMARY KEY, b, c)');
   return { daemon, database };
 }
