@@ -170,7 +170,7 @@ t.test(
       'module fts4': "CREATE VIRTUAL TABLE f USING fts4(body); INSERT INTO f VALUES ('word')",
       'function sha3':
         "CREATE TABLE f(x); CREATE INDEX i ON f(sha3(x)); INSERT INTO f VALUES ('a')",
-      'function REGEXP': "CREATE TABLE f(x CHECK (x REGEXP 'a')); INSERT INTO f VALUES ('a')",
+      'function ieee754': 'CREATE TABLE f(x CHECK (ieee754(x) > 0)); INSERT INTO f VALUES (1.5)',
       'function decimal_add':
         'CREATE TABLE f(x); CREATE TRIGGER d AFTER DELETE ON f BEGIN SELECT decimal_add(1, 2); END',
       'collation uint':
@@ -194,13 +194,13 @@ t.test(
     sqlite(
       file('series'),
       'PRAGMA page_size=1024',
-      'CREATE VIEW v AS SELECT * FROM generate_series(1, 3)',
+      'CREATE VIEW v AS SELECT * FROM completion(1)',
       schemas['module fts4'],
       'CREATE TABLE c(x CHECK (sha3(x) > 0))',
     );
     t.match(await load('series', file('series'), '--force'), {
       code: 0,
-      err: /module generate_series .* module fts4 .* function sha3/,
+      err: /^loaded .*\n.*module completion .* module fts4 .* function sha3/,
     });
     sqlite(file('ordered'), 'PRAGMA page_size=1024', schemas['collation uint']);
     t.match(await load('ordered', file('ordered'), '--force'), {

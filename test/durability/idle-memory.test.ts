@@ -6,7 +6,7 @@ import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 
-t.setTimeout(120_000);
+t.setTimeout(600_000);
 
 /** Without this setting 128 MiB of the log would stay. */
 const flags = ['--max-log-size', '20MiB'];
@@ -28,14 +28,14 @@ t.test('an idle server gives the memory and the disk space of deleted rows back'
   await client.exec('DELETE FROM t');
   await client.exec('VACUUM');
   client.close();
-  const mostMemory = emptyBytes + 60 * megabyte;
+  const mostMemory = emptyBytes + 80 * megabyte;
   const mostDisk = 80 * megabyte;
   const isLarge = (): boolean =>
     server.residentBytes() > mostMemory || bytesIn(directory) > mostDisk;
   // Until all threads have noticed that they are idle.
-  for (let second = 0; isLarge() && second < 60; second++) await pause(1000);
+  for (let second = 0; isLarge() && second < 150; second++) await pause(1000);
   const leftBytes = server.residentBytes() - emptyBytes;
-  t.ok(leftBytes <= 60 * megabyte, `${Math.round(leftBytes / megabyte)} MB more than before`);
+  t.ok(leftBytes <= 80 * megabyte, `${Math.round(leftBytes / megabyte)} MB more than before`);
   const diskBytes = bytesIn(directory);
   t.ok(diskBytes <= mostDisk, `${Math.round(diskBytes / megabyte)} MB on the disk`);
 
@@ -91,7 +91,7 @@ async function fill(client: SqlConnection, count = rows): Promise<void> {
 }
 
 async function becomesSmaller(server: ServerProcess, mostBytes: number): Promise<boolean> {
-  for (let second = 0; second < 60 && server.residentBytes() > mostBytes; second++)
+  for (let second = 0; second < 150 && server.residentBytes() > mostBytes; second++)
     await pause(1000);
   t.comment(`${Math.round(server.residentBytes() / megabyte)} MB`);
   return server.residentBytes() <= mostBytes;

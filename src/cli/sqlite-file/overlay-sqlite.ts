@@ -37,6 +37,8 @@ export class OverlaySqlite {
 
   private constructor(api: Sqlite3Static) {
     this.api = api;
+    // The library would print each failed step on stderr, beside the error that it throws.
+    Object.assign(api.config, { warn: () => {} });
     const { capi } = api;
     const io = Object.assign(new capi.sqlite3_io_methods(), { $iVersion: 1 });
     // Time and chance are those of the default VFS.
