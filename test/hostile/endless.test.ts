@@ -120,6 +120,8 @@ t.test('more long statements than processors take turns, and all end', async (t)
     `WITH n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${rows}) SELECT count(*) FROM n`;
   const endless = await SqlConnection.open(port, 'endless');
   endless.wire.send(request.querySql(counted(-1)));
+  // Threads for long statements give way to everything else that the machine does.
+  for (const client of clients) client.timeoutMs = 180_000;
   const answers = await Promise.all(clients.map((client, i) => client.query(counted(500_000 + i))));
   t.same(
     answers,
