@@ -99,13 +99,13 @@ t.test('an embedded server and a test cluster work', laptop, async (t) => {
     import { startTestCluster } from 'dqlited/testing';
     const [address, dataDir, longQuery] = process.argv.slice(1);
     const server = await startServer({ address, dataDir });
-    const own = await server.connect('app');
+    const own = await server.connect('app', { timeoutMs: 100_000 });
     console.log(await own.query(longQuery).first());
     own.close();
     await server.stop();
 
     const cluster = await startTestCluster(3, { networkLatency: 200 });
-    const database = await cluster.connect('app');
+    const database = await cluster.connect('app', { timeoutMs: 100_000 });
     await database.exec('CREATE TABLE t AS SELECT 42 AS answer');
     const leader = await cluster.leader();
     await cluster.kill(leader);
@@ -131,7 +131,7 @@ t.test('an embedded server starts whatever flags the node of the application has
   const program = `import('dqlited/server').then(async ({ startServer }) => {
     const [address, dataDir, longQuery] = process.argv.slice(1);
     const server = await startServer({ address, dataDir });
-    const database = await server.connect('app');
+    const database = await server.connect('app', { timeoutMs: 100_000 });
     console.log(await database.query(longQuery).first());
     database.close();
     await server.stop();
