@@ -193,7 +193,8 @@ t.test('no damaged request is answered as a bug of the server', async (t) => {
     ['?arg=a&format=spreadsheet', "SELECT ?, 'ü' -- a\n/* b */;"],
   ];
   const strangers = [null, [], {}, [[]], { toString: 1 }, '', '\0', -1, 1e300, 2 ** 60, true];
-  const replacer = (_, value) => (random.int(0, 25) === 0 ? structuredClone(pick(strangers)) : value);
+  const replacer = (_, value) =>
+    random.int(0, 25) === 0 ? structuredClone(pick(strangers)) : value;
   const wrong = [];
   const statuses = new Set();
   for (let left = numberSetting('FUZZ_ROUNDS', { short: 600, full: 6000 }); left > 0; left--) {
