@@ -90,7 +90,9 @@ const onDirectory: Readonly<Record<string, (directory: string) => readonly strin
 
 /** `demo` starts its own servers: see demo.test.ts. The others use neither a server nor its data. */
 const withoutTarget = [
-  ...['check backup', 'access key', 'access token'],
+  'check backup',
+  'access key',
+  'access token',
   ...['demo', 'access password', 'completion', 'restore', 'backup list', 'backup verify'],
   ...['cert init', 'cert issue', 'cert renew', 'cert rotate', 'cert show'],
 ];

@@ -105,7 +105,9 @@ const cases: readonly {
   {
     name: 'a C server that leads does not tell how far the others are',
     members: [member(1, { ...cServer, lag: undefined }), member(2, { lag: undefined }), member(3)],
-    ...{ safe: false, next: 1, reason: /^the leader 10\.0\.0\.1:9001 does not say/ },
+    safe: false,
+    next: 1,
+    reason: /^the leader 10\.0\.0\.1:9001 does not say/,
   },
   {
     name: 'a broken network must be mended first',

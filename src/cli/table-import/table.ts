@@ -39,7 +39,7 @@ export interface FileTable {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   /** What was detected, for the user. */
   readonly findings: readonly string[];
-  /** What the user may not expect. Complete after the last chunk. */
+  /** Warnings about the file's content, for the user. Complete after the last chunk. */
   readonly warnings: readonly string[];
   /** Reads the file from its beginning. @throws SampleMisleads */
   chunks(): AsyncIterable<Chunk<Row>>;

@@ -46,7 +46,7 @@ export interface MessageUser {
   closed(): void;
 }
 
-/** What `MessageSocket` works with. */
+/** The arguments of the constructor of `MessageSocket`. */
 export interface MessageSocketParts {
   readonly webSocket: WebSocket;
   readonly socket: Socket;
