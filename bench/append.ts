@@ -19,9 +19,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nullLogger } from '../src/base/logger.ts';
 import type { Entry } from '../src/raft/types.ts';
-import { nodeClock } from '../src/server/process/node-clock.ts';
-import type { Disk } from '../src/storage/disk.ts';
-import { type DiskBackend, diskBackends, openDisk } from '../src/storage/open-disk.ts';
+import { nodeClock } from '../src/runtime/process/node-clock.ts';
+import type { Disk } from '../src/storage/disk/disk.ts';
+import { type DiskBackend, diskBackends, openDisk } from '../src/storage/disk/open-disk.ts';
 import { DiskRaftStore } from '../src/storage/raft-store.ts';
 
 const rounds = Number(process.argv[2] ?? 11);

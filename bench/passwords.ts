@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { connect } from '../packages/client/src/index.ts';
-import { hashPassword } from '../src/server/access/password-hash.ts';
+import { hashPassword } from '../src/security/access/password-hash.ts';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
 import { buildGo } from './load.ts';

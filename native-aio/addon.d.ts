@@ -158,7 +158,7 @@ export declare function version(): string;
 export declare function ioUringObstacle(): string | null;
 
 /**
- * The checksum of the log: the same as `crc` in src/storage/crc.ts, but faster. `previous` is the checksum of the bytes
+ * The checksum of the log: the same as `crc` in src/storage/disk/crc.ts, but faster. `previous` is the checksum of the bytes
  * before `bytes`, or 0.
  */
 export declare function crc(bytes: Uint8Array, previous: number): number;

@@ -26,7 +26,7 @@ const alone = ['archive-worker'];
 /** The programs that each server runs: its process, and its Raft thread. */
 const programs = {
   main: 'src/cli/main.ts',
-  'raft-worker': 'src/server/thread/raft-worker.ts',
+  'raft-worker': 'src/cluster/raft-thread/raft-worker.ts',
 };
 
 /** What programs import from the package `dqlited`. */

@@ -82,7 +82,11 @@ function isCurrent(folder, wanted) {
 function stateOf(root) {
   const sources = join(root, 'packages/console/src');
   const files = readdirSync(sources, { recursive: true }).map((name) => join(sources, name));
-  const others = ['src/server/observe/load-rates.ts', 'package-lock.json', 'scripts/console.mjs'];
+  const others = [
+    'src/operations/observe/load-rates.ts',
+    'package-lock.json',
+    'scripts/console.mjs',
+  ];
   const hash = createHash('sha256');
   for (const path of [...files, ...others.map((name) => join(root, name))]) {
     const { size, mtimeMs } = statSync(path);

@@ -26,7 +26,7 @@ const freezer = join(pathOf('freezer'), 'freezer.state');
 
 /** The program of the process. It prints a line each second: how many writes are done, and for how many seconds none was. */
 const writer = `
-  import { openDisk } from ${JSON.stringify(new URL('../src/storage/open-disk.ts', import.meta.url))};
+  import { openDisk } from ${JSON.stringify(new URL('../src/storage/disk/open-disk.ts', import.meta.url))};
   import { writeFileSync } from 'node:fs';
   const path = process.argv[1];
   writeFileSync(path, Buffer.alloc(1 << 20));

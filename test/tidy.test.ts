@@ -2,140 +2,89 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import t from 'tap';
 import { printedPages } from '../scripts/docs.ts';
-import { settingNames, settingOf } from '../src/server/settings/options.ts';
+import { settingNames, settingOf } from '../src/operations/settings/options.ts';
 
 /**
- * Module → modules that it may import. A module is a folder of `src`, `src/gateway` or `src/server`, or the client
- * library.
- * docs/architecture.md says what each holds. No two modules may import each other, directly or through others.
+ * Module → modules that it may import besides `base`. docs/architecture.md says what each holds. No two modules may import each other,
+ * directly or through others.
  */
-const mayImport: Readonly<Record<string, readonly string[]>> = {
-  base: [],
-  native: ['base'],
-  protocol: ['base'],
-  certificates: ['base'],
-  client: ['base', 'protocol'],
-  kysely: [],
-  formats: ['base', 'protocol'],
-  admin: ['base', 'native', 'protocol', 'client'],
-  raft: ['base', 'protocol'],
-  storage: ['base', 'native', 'protocol', 'raft'],
-  vfs: ['base', 'protocol'],
-  sql: ['base', 'protocol', 'raft', 'vfs'],
-  archive: ['base', 'protocol', 'raft', 'storage', 'vfs', 'sql'],
-  'gateway/ports': ['base', 'protocol', 'raft'],
-  'gateway/waiting': ['base', 'raft', 'sql', 'gateway/ports'],
-  'gateway/statements': ['base', 'protocol', 'sql', 'gateway/ports'],
-  'gateway/reads': [
-    ...['base', 'sql', 'vfs', 'gateway/ports', 'gateway/waiting', 'gateway/statements'],
-  ],
-  'gateway/writes': [
-    ...['base', 'vfs', 'sql', 'gateway/ports', 'gateway/waiting', 'gateway/statements'],
-  ],
-  'gateway/sessions': [
-    ...['base', 'protocol', 'raft', 'vfs', 'sql', 'gateway/ports', 'gateway/waiting'],
-    ...['gateway/statements', 'gateway/reads', 'gateway/writes'],
-  ],
-  'gateway/requests': [
-    ...['base', 'protocol', 'raft', 'vfs', 'sql', 'gateway/ports', 'gateway/waiting'],
-    ...['gateway/statements', 'gateway/reads', 'gateway/sessions'],
-  ],
-  gateway: [
-    ...['base', 'protocol', 'sql', 'gateway/ports', 'gateway/waiting', 'gateway/sessions'],
-    'gateway/requests',
-  ],
-  'server/process': ['base', 'native'],
-  'server/settings': ['base', 'certificates'],
-  'server/sockets': ['base', 'native'],
-  'server/sql': ['base', 'native', 'storage', 'vfs', 'sql', 'gateway/ports', 'server/process'],
-  'server/tls': [
-    ...['base', 'native', 'client', 'certificates'],
-    ...['server/process', 'server/settings'],
-  ],
-  'server/snapshots': ['base', 'protocol', 'raft'],
-  'server/peers': [
-    ...['base', 'native', 'protocol', 'raft', 'client', 'admin'],
-    ...['server/sockets', 'server/tls', 'server/snapshots'],
-  ],
-  'server/consensus': [
-    ...['base', 'protocol', 'raft', 'storage', 'gateway/ports', 'server/process', 'server/peers'],
-  ],
-  'server/observe': [
-    ...['base', 'certificates', 'protocol', 'raft', 'storage', 'gateway/ports'],
-    ...['server/process', 'server/settings', 'server/tls', 'server/peers', 'server/consensus'],
-  ],
-  'server/thread': [
-    ...['base', 'native', 'protocol', 'raft', 'storage', 'server/process', 'server/sockets'],
-    ...['server/tls', 'server/peers', 'server/consensus', 'server/observe'],
-    'server/scrub',
-  ],
-  'server/backup': [
-    ...['base', 'native', 'protocol', 'vfs', 'sql', 'archive'],
-    ...['server/process', 'server/thread', 'server/observe'],
-  ],
-  'server/clients': [
-    ...['base', 'native', 'protocol', 'gateway', 'gateway/ports', 'gateway/sessions'],
-    ...['server/process', 'server/sockets', 'server/observe', 'server/tls'],
-  ],
-  'server/access': [
-    ...['base', 'native', 'protocol', 'gateway/ports'],
-    ...['server/process', 'server/clients', 'server/observe'],
-  ],
-  'server/metrics': [
-    ...['base', 'gateway/ports', 'server/process', 'server/consensus', 'server/observe'],
-  ],
-  'server/http': [
-    ...['base', 'certificates', 'protocol', 'formats', 'client', 'gateway', 'gateway/ports'],
-    ...['server/settings', 'server/access', 'server/clients', 'server/observe'],
-    ...['admin', 'gateway/sessions', 'server/metrics'],
-  ],
-  'server/forming': [
-    ...['base', 'protocol', 'storage', 'client', 'admin', 'server/process', 'server/settings'],
-  ],
-  'server/scrub': [
-    ...[
-      'base',
-      'native',
-      'protocol',
-      'storage',
-      'client',
-      'admin',
-      'server/process',
-      'server/observe',
-    ],
-  ],
-  'server/members': [
-    ...['base', 'protocol', 'raft', 'storage', 'client', 'admin', 'gateway/ports'],
-    ...['certificates', 'server/process', 'server/settings', 'server/consensus', 'server/thread'],
-    'server/scrub',
-  ],
-  'server/offline': [
-    ...['base', 'protocol', 'raft', 'storage', 'sql', 'archive', 'server/process'],
-    'server/consensus',
-  ],
-  console: ['base', 'formats', 'server/observe'],
-  cli: [
-    ...['base', 'native', 'protocol', 'formats', 'client', 'admin', 'archive', 'gateway/ports'],
-    ...['certificates', 'server/process', 'server/settings', 'server/tls', 'server/access'],
-    ...['server/observe', 'server/offline', 'server/sql'],
-  ],
-  embedded: ['base', 'native', 'client'],
-  testing: ['native', 'client', 'embedded'],
+const imports = {
+  base: '',
+  protocol: '',
+  raft: 'protocol',
+  native: '',
+  storage: 'protocol raft native',
+  vfs: 'protocol',
+  sql: 'protocol vfs',
+  replica: 'protocol raft vfs sql',
+  'gateway/ports': 'protocol raft',
+  'gateway/statements': 'sql gateway/ports',
+  'gateway/waiting': 'sql gateway/ports',
+  'gateway/reads': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
+  'gateway/writes': 'vfs sql replica gateway/ports gateway/statements gateway/waiting',
+  'gateway/sessions':
+    'protocol vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/writes',
+  'gateway/requests':
+    'protocol raft vfs sql replica gateway/ports gateway/statements gateway/waiting gateway/reads gateway/sessions',
+  gateway: 'protocol sql replica gateway/ports gateway/waiting gateway/sessions gateway/requests',
+  client: 'protocol',
+  admin: 'protocol native client',
+  archive: 'protocol raft storage vfs replica',
+  formats: 'protocol',
+  'cluster/catch-up': 'protocol raft',
+  'runtime/sockets': 'native',
+  'security/certificates': '',
+  'operations/settings': 'security/certificates',
+  'runtime/process': 'native',
+  'security/tls': 'native client security/certificates operations/settings runtime/process',
+  'cluster/peers':
+    'protocol raft native client admin cluster/catch-up runtime/sockets security/tls',
+  'cluster/consensus': 'protocol raft storage gateway/ports runtime/process cluster/peers',
+  'operations/observe':
+    'protocol raft storage gateway/ports security/certificates operations/settings runtime/process security/tls cluster/peers cluster/consensus',
+  'operations/offline': 'protocol raft storage archive runtime/process cluster/consensus',
+  'runtime/sql-threads': 'native storage vfs sql gateway/ports runtime/process',
+  'frontends/dqlite':
+    'protocol native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls operations/observe',
+  'security/access':
+    'protocol native gateway/ports runtime/process operations/observe frontends/dqlite',
+  cli: 'protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
+  'cluster/forming': 'protocol storage client admin operations/settings runtime/process',
+  'cluster/scrub': 'protocol native storage client admin operations/observe',
+  'cluster/raft-thread':
+    'protocol raft native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
+  'cluster/members':
+    'protocol raft storage gateway/ports client admin operations/settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
+  console: 'formats operations/observe',
+  embedded: 'native client',
+  'operations/metrics': 'gateway/ports runtime/process cluster/consensus operations/observe',
+  'frontends/http':
+    'protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
+  kysely: '',
+  'operations/backup':
+    'protocol native vfs replica archive runtime/process operations/observe cluster/raft-thread',
+  testing: 'native client embedded',
 };
 
-/**
- * The module of a file. Undefined for `src/server/daemon.ts` and the files beside it: they put the modules together and may
- * import everything.
- */
+const mayImport: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
+  Object.entries(imports).map(([module, others]) => [
+    module,
+    module === 'base' ? [] : ['base', ...(others.match(/\S+/g) ?? [])],
+  ]),
+);
+
+/** Each folder inside one of these is a module of its own. */
+const groups = ['gateway', 'frontends', 'cluster', 'security', 'operations', 'runtime'];
+
+/** The module of a file. Undefined for `src/server`, which puts the modules together and may import everything. */
 function moduleOf(path: string): string | undefined {
   const [, folder = '', inner = ''] = path.split('/');
-  const isFile = inner.endsWith('.ts');
-  if (folder === 'server') return isFile ? undefined : `server/${inner}`;
-  return folder === 'gateway' && !isFile ? `gateway/${inner}` : folder;
+  if (folder === 'server') return undefined;
+  return groups.includes(folder) && !inner.endsWith('.ts') ? `${folder}/${inner}` : folder;
 }
 
 /** Folders that decide and touch nothing: time, chance and the outside are handed to them. */
-const pureFolders = ['protocol', 'raft', 'vfs', 'sql', 'gateway'];
+const pureFolders = ['protocol', 'raft', 'vfs', 'sql', 'replica', 'gateway'];
 
 const root = join(import.meta.dirname, '..');
 
@@ -250,7 +199,9 @@ t.test('the pages that list what code defines are in step with it', (t) => {
 t.test('the architecture page names files that exist, and every module', (t) => {
   const page = read('docs/architecture.md');
   const gone = [
-    ...page.matchAll(/`((?:src\/)?(?:gateway|protocol|raft|server|sql|storage|vfs)\/[a-z/-]+)`/g),
+    ...page.matchAll(
+      /`((?:src\/)?(?:cluster|frontends|gateway|operations|protocol|raft|replica|runtime|security|server|sessions|sql|storage|vfs)\/[a-z/-]+)`/g,
+    ),
   ]
     .map(([, path = '']) => `src/${path.replace(/^src\//, '')}`)
     .filter((path) => {
@@ -317,10 +268,10 @@ t.test('every setting is explained in one sentence', (t) => {
 
 t.test('every source file exports something and every test tests', (t) => {
   const entries = [
-    'src/server/thread/raft-worker.ts',
+    'src/cluster/raft-thread/raft-worker.ts',
     'src/server/embedded-worker.ts',
-    'src/server/backup/archive-worker.ts',
-    'src/server/scrub/scrub-worker.ts',
+    'src/operations/backup/archive-worker.ts',
+    'src/cluster/scrub/scrub-worker.ts',
     'src/cli/demo/server-worker.ts',
     'src/cli/sqlite-file/examination-worker.ts',
     'packages/console/src/main.tsx',

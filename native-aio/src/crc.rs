@@ -1,5 +1,5 @@
 //! The checksum of the log: CRC-32 with the polynomial 0x04C11DB7, the most significant bit first, the initial value 0 and no
-//! final inversion. src/storage/crc.ts computes the same in JavaScript.
+//! final inversion. src/storage/disk/crc.ts computes the same in JavaScript.
 
 const POLYNOMIAL: u32 = 0x04c1_1db7;
 

@@ -45,7 +45,7 @@ pub fn io_uring_obstacle() -> Option<String> {
     ring::Ring::new(4).err().map(|error| error.to_string())
 }
 
-/// The checksum of the log: the same as `crc` in src/storage/crc.ts, but faster. `previous` is the checksum of the bytes
+/// The checksum of the log: the same as `crc` in src/storage/disk/crc.ts, but faster. `previous` is the checksum of the bytes
 /// before `bytes`, or 0.
 #[napi]
 pub fn crc(env: Env, #[napi(ts_arg_type = "Uint8Array")] bytes: Unknown, previous: u32) -> Result<u32> {

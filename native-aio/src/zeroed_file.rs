@@ -50,7 +50,7 @@ impl ZeroedFile {
     }
 
     /// Gives the file to the owner of the directory when root creates it. Otherwise a server that runs as another user
-    /// could not open it later. In some containers root cannot do this; the error is ignored. src/storage/node-disk.ts
+    /// could not open it later. In some containers root cannot do this; the error is ignored. src/storage/disk/node-disk.ts
     /// does the same for all other files.
     fn keep_owner(&self, file: &File) -> io::Result<()> {
         let directory = self.directory.metadata()?;

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { packageVersion } from '../../src/server/process/package-version.ts';
+import { packageVersion } from '../../src/runtime/process/package-version.ts';
 import { directoryUntilExit, program } from '../../test/support/daemon.ts';
 import { releases, releasesFolder } from '../../test/support/releases.ts';
 import { recordStoredData } from './stored-data.ts';

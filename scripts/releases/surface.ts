@@ -5,10 +5,10 @@ import { PassThrough } from 'node:stream';
 import type { Command } from 'commander';
 import { errorTable } from '../../src/base/errors.ts';
 import { createProgram } from '../../src/cli/program.ts';
-import type { Route } from '../../src/server/http/route.ts';
-import { routeTable, type ServerView } from '../../src/server/http/route-table.ts';
-import { metrics } from '../../src/server/metrics/metrics.ts';
-import { fileKeyOf, settingNames, variableOf } from '../../src/server/settings/options.ts';
+import type { Route } from '../../src/frontends/http/route.ts';
+import { routeTable, type ServerView } from '../../src/frontends/http/route-table.ts';
+import { metrics } from '../../src/operations/metrics/metrics.ts';
+import { fileKeyOf, settingNames, variableOf } from '../../src/operations/settings/options.ts';
 import { exportLines } from './exports.ts';
 
 const root = join(import.meta.dirname, '../..');

@@ -7,7 +7,7 @@ import {
   FrameDecoder,
   FrameEncoder,
   type FrameStyle,
-} from '../storage/lz4-frame.ts';
+} from '../storage/snapshot/lz4-frame.ts';
 
 /**
  * Objects are compressed as one LZ4 frame, which `lz4 -d` also reads. With a key the frame is encrypted by AES-256-GCM:

@@ -3,7 +3,7 @@ import { Failure } from '../base/errors.ts';
 import type { Index, Term } from '../base/ids.ts';
 import { type CommandOf, decodeCommand, type Page } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
-import type { RestoredDatabase } from '../sql/snapshot-reader.ts';
+import type { RestoredDatabase } from '../replica/snapshot-reader.ts';
 import { type Chain, chainAfter } from './chain.ts';
 import type { Run } from './log-run.ts';
 import type { DatabaseDigest } from './page-digests.ts';

@@ -2,7 +2,7 @@ import type { Clock } from '../base/clock.ts';
 import { Failure } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { textOfName } from '../protocol/kinds.ts';
-import { restoreDatabases } from '../sql/snapshot-reader.ts';
+import { restoreDatabases } from '../replica/snapshot-reader.ts';
 import { readAhead } from './ahead.ts';
 import type { Archive } from './archive.ts';
 import { type MarkName, numberOf, type SnapshotName, textOf } from './names.ts';

@@ -234,7 +234,7 @@ export class Timeline {
     return { ...list, chain: list.chain === undefined ? undefined : BigInt(`0x${list.chain}`) };
   }
 
-  /** The content of a snapshot, in the format of src/sql/snapshot-writer.ts. */
+  /** The content of a snapshot, in the format of src/replica/snapshot-writer.ts. */
   async *readSnapshot(snapshot: names.SnapshotName): AsyncGenerator<Buffer> {
     const { h64Raw } = await loadHashing();
     const { digests, parts } = await this.describeSnapshot(snapshot);

@@ -3,8 +3,8 @@ import { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { UsageError } from '../base/errors.ts';
 import { textOfFile } from '../base/text-file.ts';
-import { print, type Terminal } from './terminal.ts';
-import { addTokenCommands } from './token-commands.ts';
+import { addTokenCommands } from './commands/token-commands.ts';
+import { print, type Terminal } from './output/terminal.ts';
 
 /** Adds `dqlited access ...`. */
 export function addAccessCommands(program: Command, terminal: Terminal): void {
@@ -27,7 +27,7 @@ Example of a line in the access file:
         terminal.in.isTTY === true ? await askTwice(terminal) : await firstLine(terminal);
       if (password === '')
         throw new UsageError('the password is empty: type one, or pipe it to stdin');
-      const { hashPassword } = await import('../server/access/password-hash.ts');
+      const { hashPassword } = await import('../security/access/password-hash.ts');
       await print(terminal, `${hashPassword(password)}\n`);
     });
   addTokenCommands(access, terminal);

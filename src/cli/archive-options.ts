@@ -1,10 +1,10 @@
 import { type Command, Option } from 'commander';
 import type { ArchivePlace } from '../archive/place.ts';
-import { backupSettings } from '../server/settings/backup-settings.ts';
-import { variableOf } from '../server/settings/options.ts';
-import { integer } from '../server/settings/setting-kinds.ts';
+import { backupSettings } from '../operations/settings/backup-settings.ts';
+import { variableOf } from '../operations/settings/options.ts';
+import { integer } from '../operations/settings/setting-kinds.ts';
+import { say, type Terminal } from './output/terminal.ts';
 import { parsePath, parserOf } from './shared-options.ts';
-import { say, type Terminal } from './terminal.ts';
 
 /** The options that say how to get at an archive. */
 export interface AccessOptions {

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { withoutSecrets } from '../base/secrets.ts';
-import type { Terminal } from './terminal.ts';
+import type { Terminal } from './output/terminal.ts';
 
 /** A command line without commands. Commander's errors are thrown, its texts go to the terminal. */
 export function emptyProgram(terminal: Terminal, version: string): Command {

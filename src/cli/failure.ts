@@ -2,7 +2,7 @@ import { CommanderError } from 'commander';
 import { ClientError, type ClientErrorCode } from '../../packages/client/src/errors.ts';
 import { NoServerError } from '../../packages/client/src/leader.ts';
 import { errorTable, isExpected, stackVariable, UsageError } from '../base/errors.ts';
-import type { Terminal } from './terminal.ts';
+import type { Terminal } from './output/terminal.ts';
 
 /** The exit codes of all commands. */
 export const exitCode = { done: 0, failed: 1, misused: 2 } as const;

@@ -1,4 +1,4 @@
-import type { Terminal } from './terminal.ts';
+import type { Terminal } from './output/terminal.ts';
 
 /** What Ctrl-C is while a program reads single keys. */
 export const CTRL_C = '\u0003';

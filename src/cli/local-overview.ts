@@ -1,13 +1,13 @@
 import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import type { ServerId } from '../base/ids.ts';
 import { connectTo } from '../native/endpoints.ts';
+import { type ClusterOverview, overviewOf } from '../operations/observe/overview.ts';
+import type { Status } from '../operations/observe/status.ts';
 import type { Server } from '../protocol/log.ts';
 import type { Report } from '../protocol/report.ts';
 import type { MemberLog } from '../protocol/responses.ts';
-import { type ClusterOverview, overviewOf } from '../server/observe/overview.ts';
-import type { Status } from '../server/observe/status.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
-import type { Terminal } from './terminal.ts';
+import type { Terminal } from './output/terminal.ts';
 
 /** The fields of a status that the first release, bad6df6a, does not send. */
 type LaterField = 'protection' | 'scrub' | 'longestTurns' | 'statements';

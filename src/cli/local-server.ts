@@ -7,13 +7,13 @@ import {
   askControl,
   NotRunningError,
   type Question,
-} from '../server/observe/control.ts';
-import type { Operations } from '../server/observe/operations.ts';
-import type { Status } from '../server/observe/status.ts';
-import { type Config, loadConfig } from '../server/settings/config.ts';
-import { settings, variableOf } from '../server/settings/options.ts';
+} from '../operations/observe/control.ts';
+import type { Operations } from '../operations/observe/operations.ts';
+import type { Status } from '../operations/observe/status.ts';
+import { type Config, loadConfig } from '../operations/settings/config.ts';
+import { settings, variableOf } from '../operations/settings/options.ts';
+import type { Terminal } from './output/terminal.ts';
 import { parsePath, withTimeout } from './shared-options.ts';
-import type { Terminal } from './terminal.ts';
 
 type Environment = Terminal['environment'];
 

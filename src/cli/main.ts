@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { withoutSecrets } from '../base/secrets.ts';
-import { packageVersion } from '../server/process/package-version.ts';
+import { packageVersion } from '../runtime/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
-import { processTerminal, say, type Terminal } from './terminal.ts';
+import { processTerminal, say, type Terminal } from './output/terminal.ts';
 
 /** Runs the command line of this process and sets its exit code. Errors are printed without a stack. */
 export async function main(args: readonly string[]): Promise<void> {
@@ -10,7 +10,8 @@ export async function main(args: readonly string[]): Promise<void> {
   // Handles errors outside of the command's promise, and unhandled rejections. A server adds a handler that comes first.
   process.on('uncaughtException', (error) => process.exit(tell(error, terminal)));
   // The Raft thread loads its program while this thread loads the rest of the server.
-  if (args[0] === 'start') (await import('../server/thread/raft-program.ts')).loadRaftProgram();
+  if (args[0] === 'start')
+    (await import('../cluster/raft-thread/raft-program.ts')).loadRaftProgram();
   process.exitCode = await run(args, terminal);
 }
 
@@ -34,7 +35,7 @@ async function programFor([name]: readonly string[], terminal: Terminal): Promis
   const version = packageVersion();
   if (name === 'start') {
     const { emptyProgram } = await import('./empty-program.ts');
-    const { addStartCommand } = await import('./start.ts');
+    const { addStartCommand } = await import('./commands/start.ts');
     const program = emptyProgram(terminal, version);
     addStartCommand(program, terminal, version);
     return program;

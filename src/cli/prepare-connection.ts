@@ -3,10 +3,10 @@ import type { Command } from 'commander';
 import { type Dial, dialWithLogin } from '../../packages/client/src/socket.ts';
 import { UsageError } from '../base/errors.ts';
 import { connectTo } from '../native/endpoints.ts';
-import { problemOfTls, type TlsFiles, tlsFilesOf } from '../server/settings/tls-files.ts';
+import { problemOfTls, type TlsFiles, tlsFilesOf } from '../operations/settings/tls-files.ts';
 import { findLocalServer } from './local-server.ts';
+import type { Terminal } from './output/terminal.ts';
 import type { ServersOptions } from './shared-options.ts';
-import type { Terminal } from './terminal.ts';
 
 /**
  * Before a command with `--servers` runs: finds the server, and sets the option `dial`. Without options for TLS, a command for the
@@ -32,8 +32,8 @@ async function dialWith(files: TlsFiles | undefined, required: boolean): Promise
   if (files === undefined) return connectTo;
   // Loaded only when it is needed, because it takes time.
   const [{ readCredentials }, { TlsDialer }] = await Promise.all([
-    import('../server/tls/credentials.ts'),
-    import('../server/tls/tls-dialer.ts'),
+    import('../security/tls/credentials.ts'),
+    import('../security/tls/tls-dialer.ts'),
   ]);
   return new TlsDialer(await readCredentials(files), { required }).dial;
 }

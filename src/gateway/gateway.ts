@@ -1,7 +1,7 @@
 import { DqliteError } from '../base/errors.ts';
 import { noTrace, type Trace } from '../base/trace.ts';
+import type { StateMachineListener } from '../replica/state-machine-parts.ts';
 import type { Engine } from '../sql/engine.ts';
-import type { StateMachineListener } from '../sql/state-machine-parts.ts';
 import type { Identity } from './ports/access.ts';
 import type { Output } from './ports/output.ts';
 import type { Interruption, RunningStatement, SessionStatus } from './ports/session-status.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import type { PlaceInCluster } from './members/place-in-cluster.ts';
+import type { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
 
 /** A server whose cluster has no leader waits no longer than this. */
 const LEADERLESS_MS = 5000;

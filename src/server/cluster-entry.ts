@@ -1,16 +1,16 @@
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { reportOf } from '../admin/cluster.ts';
 import type { Logger } from '../base/logger.ts';
+import { ClusterSearch } from '../cluster/forming/cluster-search.ts';
+import { joinCluster } from '../cluster/members/join.ts';
+import type { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
+import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
+import type { Config } from '../operations/settings/config.ts';
 import type { Founding, Report } from '../protocol/report.ts';
-import type { Identity } from '../storage/app-files.ts';
-import type { DataDirectory } from '../storage/directory.ts';
-import type { Disk } from '../storage/disk.ts';
-import { asideFolders } from '../storage/set-aside.ts';
-import { ClusterSearch } from './forming/cluster-search.ts';
-import { joinCluster } from './members/join.ts';
-import type { PlaceInCluster } from './members/place-in-cluster.ts';
-import type { Config } from './settings/config.ts';
-import type { RaftThread } from './thread/raft-thread.ts';
+import type { Identity } from '../storage/directory/app-files.ts';
+import type { DataDirectory } from '../storage/directory/directory.ts';
+import { asideFolders } from '../storage/directory/set-aside.ts';
+import type { Disk } from '../storage/disk/disk.ts';
 
 /** How long the other servers may take to tell the name of their cluster. */
 const NAME_TIMEOUT_MS = 2000;

@@ -1,16 +1,16 @@
+import { SharedMemoryAccount } from '../cluster/raft-thread/shared-memory-account.ts';
 import { loadNativeAddon } from '../native/addon.ts';
+import type { Config } from '../operations/settings/config.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { firstSnapshot } from '../raft/snapshots.ts';
+import { availableMemoryBytes } from '../runtime/process/memory.ts';
 import { removeCheckpoint } from '../storage/checkpoint/remove-checkpoint.ts';
+import { fastestCrc } from '../storage/disk/fastest-crc.ts';
+import { NodeDisk } from '../storage/disk/node-disk.ts';
+import { NodeScratchFile } from '../storage/disk/scratch-file.ts';
 import { StorageError } from '../storage/errors.ts';
-import { fastestCrc } from '../storage/fastest-crc.ts';
-import { logAccess, logChecks } from '../storage/log-access.ts';
-import { NodeDisk } from '../storage/node-disk.ts';
-import { NodeScratchFile } from '../storage/scratch-file.ts';
+import { logAccess, logChecks } from '../storage/log/log-access.ts';
 import { PageStore } from '../vfs/page-store.ts';
-import { availableMemoryBytes } from './process/memory.ts';
-import type { Config } from './settings/config.ts';
-import { SharedMemoryAccount } from './thread/shared-memory-account.ts';
 
 /** A witness reads no pages. They are in memory only from a write until the next checkpoint. */
 const witnessDataBytes = 16 * 1024 ** 2;

@@ -1,19 +1,19 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Term } from '../base/ids.ts';
 import { type TracePart, usualTraceParts } from '../base/trace.ts';
+import { peerLimits } from '../cluster/peers/peer-limits.ts';
+import type { PeerTlsOptions } from '../cluster/peers/peer-tls.ts';
+import type { RaftThreadOptions } from '../cluster/raft-thread/raft-thread.ts';
 import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limits.ts';
+import { traceOptions } from '../operations/observe/trace-writer.ts';
+import { type Config, electionTimeoutMs } from '../operations/settings/config.ts';
 import { raftOptions } from '../raft/options.ts';
-import type { StateMachineLimits } from '../sql/state-machine-parts.ts';
-import type { Identity } from '../storage/app-files.ts';
+import type { StateMachineLimits } from '../replica/state-machine-parts.ts';
+import type { ClientAccess } from '../security/access/client-access.ts';
+import type { ServerTls } from '../security/tls/server-tls.ts';
 import type { EarlyCheckpoints } from '../storage/checkpoint/checkpoint-pace.ts';
-import type { ClientAccess } from './access/client-access.ts';
+import type { Identity } from '../storage/directory/app-files.ts';
 import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';
-import { traceOptions } from './observe/trace-writer.ts';
-import { peerLimits } from './peers/peer-limits.ts';
-import type { PeerTlsOptions } from './peers/peer-tls.ts';
-import { type Config, electionTimeoutMs } from './settings/config.ts';
-import type { RaftThreadOptions } from './thread/raft-thread.ts';
-import type { ServerTls } from './tls/server-tls.ts';
 
 /** How many bytes from other servers may wait for the disk and for the databases. */
 const BACKLOG_BYTES = 64 * 1024 ** 2;

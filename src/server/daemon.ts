@@ -2,24 +2,46 @@ import type { Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
 import type { MessagePort } from 'node:worker_threads';
 import type { Trace } from '../base/trace.ts';
-import { Invitations } from '../certificates/invitations.ts';
+import { ownAddress } from '../cluster/forming/own-entry.ts';
+import { clusterView } from '../cluster/members/cluster-view.ts';
+import { handOver } from '../cluster/members/handover.ts';
+import { LeaderDuties } from '../cluster/members/leader-duties.ts';
+import { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
+import { contradictionText, leastLastTerm, markContradiction } from '../cluster/members/renew.ts';
+import { introductionIn } from '../cluster/peers/introduction.ts';
+import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
+import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
+import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
+import { ownApplication } from '../frontends/dqlite/client-origin.ts';
+import { acceptHttp, type HttpPortParts } from '../frontends/dqlite/http-port.ts';
+import { Listener } from '../frontends/dqlite/listener.ts';
+import { HttpDoor } from '../frontends/http/http-door.ts';
+import type { HttpServer } from '../frontends/http/http-server.ts';
 import { Gateway } from '../gateway/gateway.ts';
 import { loadNativeAddon } from '../native/addon.ts';
+import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
+import { serveControl } from '../operations/observe/control.ts';
+import { LiveSettings } from '../operations/observe/live-settings.ts';
+import type { ServerLog } from '../operations/observe/server-log.ts';
+import { SlowStatements } from '../operations/observe/slow-statements.ts';
+import type { Status } from '../operations/observe/status.ts';
+import { openTrace } from '../operations/observe/trace-writer.ts';
+import { seldom } from '../operations/observe/warnings.ts';
+import type { Config } from '../operations/settings/config.ts';
 import type { Transition } from '../raft/events.ts';
-import { SqlStateMachine } from '../sql/state-machine.ts';
+import { SqlStateMachine } from '../replica/state-machine.ts';
+import { keepCompiledCode } from '../runtime/process/compiled-code.ts';
+import { setHeapOptions } from '../runtime/process/heap-options.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import { clientReading } from '../runtime/sockets/batch-reads.ts';
+import { ClientAccess } from '../security/access/client-access.ts';
+import { Invitations } from '../security/certificates/invitations.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
 import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
-import { DataDirectory } from '../storage/directory.ts';
-import { type OpenedDisk, openDiskFor } from '../storage/open-disk.ts';
+import { DataDirectory } from '../storage/directory/directory.ts';
+import { type OpenedDisk, openDiskFor } from '../storage/disk/open-disk.ts';
 import type { PageStore } from '../vfs/page-store.ts';
-import { ClientAccess } from './access/client-access.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
-import type { ArchiveThread } from './backup/archive-thread.ts';
-import { BusyPoll } from './clients/busy-poll.ts';
-import { ClientConnections } from './clients/client-connections.ts';
-import { ownApplication } from './clients/client-origin.ts';
-import { acceptHttp, type HttpPortParts } from './clients/http-port.ts';
-import { Listener } from './clients/listener.ts';
 import { ClusterEntry } from './cluster-entry.ts';
 import { createPageStore } from './create-page-store.ts';
 import {
@@ -29,32 +51,10 @@ import {
   raftThreadOptions,
   sessionLimits,
 } from './daemon-options.ts';
-import { ownAddress } from './forming/own-entry.ts';
-import { HttpDoor } from './http/http-door.ts';
-import type { HttpServer } from './http/http-server.ts';
-import { clusterView } from './members/cluster-view.ts';
-import { handOver } from './members/handover.ts';
-import { LeaderDuties } from './members/leader-duties.ts';
-import { PlaceInCluster } from './members/place-in-cluster.ts';
-import { contradictionText, leastLastTerm, markContradiction } from './members/renew.ts';
-import { serveControl } from './observe/control.ts';
-import { LiveSettings } from './observe/live-settings.ts';
-import type { ServerLog } from './observe/server-log.ts';
-import { SlowStatements } from './observe/slow-statements.ts';
-import type { Status } from './observe/status.ts';
-import { openTrace } from './observe/trace-writer.ts';
-import { seldom } from './observe/warnings.ts';
 import { type OpenedPort, openPort } from './open-port.ts';
-import { introductionIn } from './peers/introduction.ts';
-import { keepCompiledCode } from './process/compiled-code.ts';
-import { setHeapOptions } from './process/heap-options.ts';
-import { nodeClock } from './process/node-clock.ts';
 import { ServerOperations } from './server-operations.ts';
-import type { Config } from './settings/config.ts';
-import { clientReading } from './sockets/batch-reads.ts';
 import { archiveChannel, startArchive } from './start-archive.ts';
 import { type StartedSql, startSql } from './start-sql.ts';
-import { RaftThread } from './thread/raft-thread.ts';
 
 /** The parts that `Daemon.start` needs. */
 export interface DaemonParts {
@@ -396,7 +396,7 @@ export class Daemon {
 
   async #loadHttp(): Promise<HttpServer> {
     const { config, logger } = this.#parts;
-    const { createHttpServer } = await import('./http/create-http-server.ts');
+    const { createHttpServer } = await import('../frontends/http/create-http-server.ts');
     await this.#operations.loadMetrics();
     const { access, dial } = this.#built;
     const server = {

@@ -6,16 +6,16 @@ import type { LogLine } from '../embedded/log-line.ts';
 import type { FromServer, ServerThreadData, ToServer } from '../embedded/messages.ts';
 import { useTestNetwork } from '../native/test-network.ts';
 import { threadSocket } from '../native/thread-socket.ts';
+import { type LogTarget, ServerLog } from '../operations/observe/server-log.ts';
+import { type Config, type FlagTexts, loadConfig } from '../operations/settings/config.ts';
+import { settingNames } from '../operations/settings/options.ts';
+import { tlsFilesOf } from '../operations/settings/tls-files.ts';
+import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
+import { packageVersion } from '../runtime/process/package-version.ts';
+import { useTestClock } from '../runtime/process/wall-clock.ts';
+import { readCredentials } from '../security/tls/credentials.ts';
 import { foundTestCluster } from './found-test-cluster.ts';
-import { type LogTarget, ServerLog } from './observe/server-log.ts';
-import { logNodeWarnings } from './process/node-warnings.ts';
-import { packageVersion } from './process/package-version.ts';
-import { useTestClock } from './process/wall-clock.ts';
 import { RenewingDaemon } from './renewing-daemon.ts';
-import { type Config, type FlagTexts, loadConfig } from './settings/config.ts';
-import { settingNames } from './settings/options.ts';
-import { tlsFilesOf } from './settings/tls-files.ts';
-import { readCredentials } from './tls/credentials.ts';
 
 /** The levels of the log, the lowest first. */
 const levels: readonly string[] = ['debug', 'info', 'warn', 'error'];

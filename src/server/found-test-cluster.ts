@@ -1,9 +1,9 @@
 import type { ServerId } from '../base/ids.ts';
-import { bootstrap, isFresh } from '../storage/bootstrap.ts';
-import { createFolder } from '../storage/create-folder.ts';
-import { openDiskFor } from '../storage/open-disk.ts';
-import { withRoles } from './forming/next-step.ts';
-import type { Config } from './settings/config.ts';
+import { withRoles } from '../cluster/forming/next-step.ts';
+import type { Config } from '../operations/settings/config.ts';
+import { bootstrap, isFresh } from '../storage/directory/bootstrap.ts';
+import { createFolder } from '../storage/disk/create-folder.ts';
+import { openDiskFor } from '../storage/disk/open-disk.ts';
 
 /**
  * Makes a server a member of the cluster in `config.cluster`, unless it has data. Only for servers that all start in this way, on new

@@ -1,20 +1,20 @@
 import type { Dial } from '../../packages/client/src/socket.ts';
+import { withNewAddress } from '../cluster/forming/own-entry.ts';
+import { getCertificate } from '../cluster/members/get-certificate.ts';
+import { establishIdentity } from '../cluster/members/identity.ts';
+import { checkOwnAddress } from '../cluster/members/own-address.ts';
+import { type PortProtection, protectPort } from '../cluster/members/port-protection.ts';
+import type { Listener } from '../frontends/dqlite/listener.ts';
 import { connectTo } from '../native/endpoints.ts';
-import type { Identity } from '../storage/app-files.ts';
-import type { DataDirectory } from '../storage/directory.ts';
-import type { Disk } from '../storage/disk.ts';
-import type { ClientAccess } from './access/client-access.ts';
-import type { Listener } from './clients/listener.ts';
-import { withNewAddress } from './forming/own-entry.ts';
-import { getCertificate } from './members/get-certificate.ts';
-import { establishIdentity } from './members/identity.ts';
-import { checkOwnAddress } from './members/own-address.ts';
-import { type PortProtection, protectPort } from './members/port-protection.ts';
-import type { ServerLog } from './observe/server-log.ts';
-import type { Config } from './settings/config.ts';
-import type { HttpTls } from './tls/http-tls.ts';
-import { openHttpTls, openTls } from './tls/open-tls.ts';
-import type { ServerTls } from './tls/server-tls.ts';
+import type { ServerLog } from '../operations/observe/server-log.ts';
+import type { Config } from '../operations/settings/config.ts';
+import type { ClientAccess } from '../security/access/client-access.ts';
+import type { HttpTls } from '../security/tls/http-tls.ts';
+import { openHttpTls, openTls } from '../security/tls/open-tls.ts';
+import type { ServerTls } from '../security/tls/server-tls.ts';
+import type { Identity } from '../storage/directory/app-files.ts';
+import type { DataDirectory } from '../storage/directory/directory.ts';
+import type { Disk } from '../storage/disk/disk.ts';
 
 /** The parts that `openPort` works with. */
 export interface OpenPortParts {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
+import type { Status } from '../operations/observe/status.ts';
 import { Daemon, type DaemonParts } from './daemon.ts';
-import type { Status } from './observe/status.ts';
 
 /**
  * A `Daemon` that stops and starts again when it has met another history than its own. The start sets its files aside, and the leader sends it

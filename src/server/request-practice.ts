@@ -14,11 +14,11 @@ import { responseTable } from '../protocol/responses.ts';
 import { Writer } from '../protocol/words.ts';
 import type { Ticket, Transition } from '../raft/events.ts';
 import type { Proposer } from '../raft/ports.ts';
+import { SqlStateMachine } from '../replica/state-machine.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import { nextTurn, practise } from '../runtime/process/practise.ts';
 import type { Engine } from '../sql/engine.ts';
-import { SqlStateMachine } from '../sql/state-machine.ts';
 import { PageStore } from '../vfs/page-store.ts';
-import { nodeClock } from './process/node-clock.ts';
-import { nextTurn, practise } from './process/practise.ts';
 
 const self = 1n as ServerId;
 const nothing = Buffer.alloc(0);

@@ -1,15 +1,15 @@
 import type { Logger } from '../base/logger.ts';
 import { loadNativeAddon } from '../native/addon.ts';
+import { createLogger } from '../operations/observe/logging.ts';
+import type { Config } from '../operations/settings/config.ts';
+import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
+import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
+import { lowerThreadsOfV8 } from '../runtime/process/prompt-threads.ts';
+import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
+import { collectEarly, keepYoungHeapSmall } from '../runtime/process/small-heap.ts';
+import { StartFailure } from '../runtime/process/start-failure.ts';
 import { stalledDisk } from '../storage/errors.ts';
-import { createLogger } from './observe/logging.ts';
-import { collectWhenIdle } from './process/idle-garbage.ts';
-import { logNodeWarnings } from './process/node-warnings.ts';
-import { lowerThreadsOfV8 } from './process/prompt-threads.ts';
-import { type ServiceManager, serviceManager } from './process/service-manager.ts';
-import { collectEarly, keepYoungHeapSmall } from './process/small-heap.ts';
-import { StartFailure } from './process/start-failure.ts';
 import { RenewingDaemon } from './renewing-daemon.ts';
-import type { Config } from './settings/config.ts';
 
 /** What the process gives to the server. */
 export interface RunOptions {

@@ -1,43 +1,47 @@
 import { statfs } from 'node:fs/promises';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
+import { memberLogs } from '../cluster/members/cluster-view.ts';
+import type { PortProtection } from '../cluster/members/port-protection.ts';
+import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
+import type { RaftThreadStatus } from '../cluster/raft-thread/thread-messages.ts';
+import type { Listener } from '../frontends/dqlite/listener.ts';
+import type { Gateway } from '../gateway/gateway.ts';
+import type { Interruption, SessionStatus } from '../gateway/ports/session-status.ts';
+import { system } from '../native/system.ts';
+import { type Health, healthOf } from '../operations/observe/health.ts';
+import type { LiveSettings, SettingStatus } from '../operations/observe/live-settings.ts';
+import { LoadHistory, type LoadMoment } from '../operations/observe/load-history.ts';
+import type { DatabaseStatus, Load, Operations } from '../operations/observe/operations.ts';
+import { type ClusterOverview, overviewOf } from '../operations/observe/overview.ts';
+import type { LogEntry, ServerLog } from '../operations/observe/server-log.ts';
+import type { SlowStatements, SlowText } from '../operations/observe/slow-statements.ts';
+import type { ArchiveStatus, ScrubStatus, Status } from '../operations/observe/status.ts';
+import {
+  reasonForNoLeader,
+  serverStatuses,
+  toleratedFailures,
+} from '../operations/observe/status-report.ts';
+import type { Config } from '../operations/settings/config.ts';
+import { textOfName } from '../protocol/kinds.ts';
+import type { SqlStateMachine } from '../replica/state-machine.ts';
+import type { ProcessMeter } from '../runtime/process/process-sample.ts';
+import { watchTurns } from '../runtime/process/turn-watch.ts';
+import type { ClientAccess } from '../security/access/client-access.ts';
 import type {
   InvitationMade,
   InvitationRequest,
   Invitations,
-} from '../certificates/invitations.ts';
-import type { Gateway } from '../gateway/gateway.ts';
-import type { Interruption, SessionStatus } from '../gateway/ports/session-status.ts';
-import { system } from '../native/system.ts';
-import { textOfName } from '../protocol/kinds.ts';
+} from '../security/certificates/invitations.ts';
+import type { ServerTls } from '../security/tls/server-tls.ts';
 import type { Engine } from '../sql/engine.ts';
-import type { SqlStateMachine } from '../sql/state-machine.ts';
 import type { ThreadPool } from '../sql/thread/thread-pool.ts';
-import type { Identity } from '../storage/app-files.ts';
-import type { DataDirectory } from '../storage/directory.ts';
-import type { OpenedDisk } from '../storage/open-disk.ts';
-import { asideFolders } from '../storage/set-aside.ts';
+import type { Identity } from '../storage/directory/app-files.ts';
+import type { DataDirectory } from '../storage/directory/directory.ts';
+import { asideFolders } from '../storage/directory/set-aside.ts';
+import type { OpenedDisk } from '../storage/disk/open-disk.ts';
 import type { PageStore } from '../vfs/page-store.ts';
-import type { ClientAccess } from './access/client-access.ts';
-import type { Listener } from './clients/listener.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
-import { memberLogs } from './members/cluster-view.ts';
-import type { PortProtection } from './members/port-protection.ts';
-import { type Health, healthOf } from './observe/health.ts';
-import type { LiveSettings, SettingStatus } from './observe/live-settings.ts';
-import { LoadHistory, type LoadMoment } from './observe/load-history.ts';
-import type { DatabaseStatus, Load, Operations } from './observe/operations.ts';
-import { type ClusterOverview, overviewOf } from './observe/overview.ts';
-import type { LogEntry, ServerLog } from './observe/server-log.ts';
-import type { SlowStatements, SlowText } from './observe/slow-statements.ts';
-import type { ArchiveStatus, ScrubStatus, Status } from './observe/status.ts';
-import { reasonForNoLeader, serverStatuses, toleratedFailures } from './observe/status-report.ts';
-import type { ProcessMeter } from './process/process-sample.ts';
-import { watchTurns } from './process/turn-watch.ts';
-import type { Config } from './settings/config.ts';
-import type { RaftThread } from './thread/raft-thread.ts';
-import type { RaftThreadStatus } from './thread/thread-messages.ts';
-import type { ServerTls } from './tls/server-tls.ts';
 
 const PAGE_BYTES = 4096;
 /** Longer lists help nobody. */
@@ -121,8 +125,8 @@ export class ServerOperations implements Operations {
 
   /** Loads the code for `metrics`, which would delay the start. */
   async loadMetrics() {
-    const { metricsText } = await import('./metrics/metrics.ts');
-    const { ProcessMeter } = await import('./process/process-sample.ts');
+    const { metricsText } = await import('../operations/metrics/metrics.ts');
+    const { ProcessMeter } = await import('../runtime/process/process-sample.ts');
     return { metricsText, ProcessMeter };
   }
 

@@ -4,16 +4,16 @@ import { reportOf } from '../admin/cluster.ts';
 import { readKey } from '../archive/place.ts';
 import type { Instant } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
+import { NewestEntryQuestions } from '../cluster/members/newest-entry.ts';
 import type { Consensus } from '../gateway/ports/consensus.ts';
+import type { ArchiveThreadData } from '../operations/backup/archive-messages.ts';
+import { ArchiveThread } from '../operations/backup/archive-thread.ts';
+import { DatabaseDigests } from '../operations/backup/database-digests.ts';
+import type { Config } from '../operations/settings/config.ts';
 import { knownArchiveFormat } from '../protocol/report.ts';
-import type { SqlStateMachine } from '../sql/state-machine.ts';
-import type { Identity } from '../storage/app-files.ts';
-import type { ArchiveThreadData } from './backup/archive-messages.ts';
-import { ArchiveThread } from './backup/archive-thread.ts';
-import { DatabaseDigests } from './backup/database-digests.ts';
-import { NewestEntryQuestions } from './members/newest-entry.ts';
-import { nodeClock } from './process/node-clock.ts';
-import type { Config } from './settings/config.ts';
+import type { SqlStateMachine } from '../replica/state-machine.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import type { Identity } from '../storage/directory/app-files.ts';
 
 /** How long a member may take to tell its format. */
 const reportTimeoutMs = 2000;

@@ -1,18 +1,18 @@
 import { availableParallelism } from 'node:os';
 import type { Logger } from '../base/logger.ts';
 import type { LongWork } from '../gateway/ports/long-work.ts';
+import type { Config } from '../operations/settings/config.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import { sqlThreadCreator } from '../runtime/sql-threads/create-sql-thread.ts';
+import { compileEngine, loadEngine } from '../runtime/sql-threads/engine-loader.ts';
+import { MainThreadPriority } from '../runtime/sql-threads/main-thread-priority.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { ThreadPool } from '../sql/thread/thread-pool.ts';
+import { newUse } from '../vfs/files/temporary-space.ts';
 import type { PageStore } from '../vfs/page-store.ts';
-import { newUse } from '../vfs/temporary-space.ts';
 import { memoryForData } from './create-page-store.ts';
-import { nodeClock } from './process/node-clock.ts';
 import { practiseRequests } from './request-practice.ts';
-import type { Config } from './settings/config.ts';
-import { sqlThreadCreator } from './sql/create-sql-thread.ts';
-import { compileEngine, loadEngine } from './sql/engine-loader.ts';
-import { MainThreadPriority } from './sql/main-thread-priority.ts';
 
 /** SQLite of one server. */
 export interface StartedSql {

@@ -1,5 +1,5 @@
 import { DqliteError } from '../base/errors.ts';
-import { resultCode } from '../vfs/sqlite-codes.ts';
+import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { SqliteConnection } from './connection.ts';
 import type { SqliteCore } from './engines/core.ts';
 

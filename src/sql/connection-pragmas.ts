@@ -1,6 +1,6 @@
-import type { MainFile } from '../vfs/main-file.ts';
-import { resultCode } from '../vfs/sqlite-codes.ts';
-import type { PragmaAnswer } from '../vfs/vfs.ts';
+import type { MainFile } from '../vfs/files/main-file.ts';
+import { resultCode } from '../vfs/files/sqlite-codes.ts';
+import type { PragmaAnswer } from '../vfs/files/vfs.ts';
 
 type Value = number | string;
 

@@ -1,8 +1,8 @@
 import { DqliteError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import type { Database } from '../vfs/database.ts';
+import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { PageStore } from '../vfs/page-store.ts';
-import { resultCode } from '../vfs/sqlite-codes.ts';
+import type { Database } from '../vfs/versions/database.ts';
 import type { SqliteConnection } from './connection.ts';
 import { outOfMemory } from './connection-errors.ts';
 import { isOnlyCompiled, type Settings } from './connection-settings.ts';

@@ -1,4 +1,4 @@
-import { latin1At } from '../vfs/linear-memory.ts';
+import { latin1At } from '../vfs/files/linear-memory.ts';
 import {
   ConnectionSettings,
   confirmingPragmas,

@@ -1,11 +1,11 @@
 import { DqliteError } from '../base/errors.ts';
 import { firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
-import type { MainFile } from '../vfs/main-file.ts';
-import type { PagedDatabase, SpeculativeTransaction } from '../vfs/paged-database.ts';
-import { resultCode } from '../vfs/sqlite-codes.ts';
-import type { Version } from '../vfs/version.ts';
-import type { PragmaAnswer } from '../vfs/vfs.ts';
+import type { MainFile } from '../vfs/files/main-file.ts';
+import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
+import { resultCode } from '../vfs/files/sqlite-codes.ts';
+import type { PragmaAnswer } from '../vfs/files/vfs.ts';
+import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
 import { columnChangeOf } from './alter-column-syntax.ts';
 import { type Doing, limitError, outOfMemory } from './connection-errors.ts';

@@ -1,8 +1,8 @@
 import type { ParameterSink } from '../protocol/parameters.ts';
 import { type PackedRows, type RowShape, storageClass } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
-import type { PagedDatabase, SpeculativeTransaction } from '../vfs/paged-database.ts';
-import type { Version } from '../vfs/version.ts';
+import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
+import type { Version } from '../vfs/versions/version.ts';
 import type { Settings } from './connection-settings.ts';
 import type { ConnectionState, InParts } from './connection-state.ts';
 import type { Circumstances } from './engines/host.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { EarlyCheckpoints } from './checkpoint/checkpoint-pace.ts';
-import type { Disk } from './disk.ts';
+import type { Disk } from './disk/disk.ts';
 
 /** The parts and the settings of a `DiskRaftStore`. */
 export interface DiskRaftStoreOptions {

@@ -1,8 +1,8 @@
-import { Database } from './database.ts';
-import { Freeing } from './freeing.ts';
-import { PageNodes } from './page-map.ts';
-import { PageMemory } from './page-memory.ts';
-import { RepeatedLog } from './repeated-log.ts';
+import { RepeatedLog } from './backing/repeated-log.ts';
+import { PageMemory } from './pool/page-memory.ts';
+import { Database } from './versions/database.ts';
+import { Freeing } from './versions/freeing.ts';
+import { PageNodes } from './versions/page-map.ts';
 
 /** Limits on what clients may write. Entries of other leaders are applied in any case. */
 export interface PageStoreLimits {

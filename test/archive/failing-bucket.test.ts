@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { ArchiveStatus } from '../../src/server/observe/status.ts';
+import type { ArchiveStatus } from '../../src/operations/observe/status.ts';
 import { Load } from '../cluster/load.ts';
 import { type Node, TestCluster } from '../cluster/test-cluster.ts';
 import { until } from '../support/until.ts';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Status } from '../../src/server/observe/status.ts';
+import type { Status } from '../../src/operations/observe/status.ts';
 import { dumpHash } from '../cluster/dump-hash.ts';
 import { Load } from '../cluster/load.ts';
 import { type Node, TestCluster } from '../cluster/test-cluster.ts';

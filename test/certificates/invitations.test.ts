@@ -3,23 +3,23 @@ import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
 import t, { type Test } from 'tap';
 import { nullLogger } from '../../src/base/logger.ts';
-import { acceptInvitation } from '../../src/certificates/accept-invitation.ts';
+import { originOf } from '../../src/frontends/dqlite/client-origin.ts';
+import { admissionRoute } from '../../src/frontends/http/admission-route.ts';
+import { HttpServer } from '../../src/frontends/http/http-server.ts';
+import { HttpLogin } from '../../src/frontends/http/login.ts';
+import { ClientMemory } from '../../src/gateway/sessions/client-memory.ts';
+import { ClientAccess } from '../../src/security/access/client-access.ts';
+import { acceptInvitation } from '../../src/security/certificates/accept-invitation.ts';
 import {
   type Credentials,
   createAuthority,
   createKey,
   publicKeyOf,
   signCertificate,
-} from '../../src/certificates/authority.ts';
-import { clientNamed, type Holder, serverOn } from '../../src/certificates/holder.ts';
-import { Invitations } from '../../src/certificates/invitations.ts';
-import { formatToken, type JoinToken, parseToken } from '../../src/certificates/token.ts';
-import { ClientMemory } from '../../src/gateway/sessions/client-memory.ts';
-import { ClientAccess } from '../../src/server/access/client-access.ts';
-import { originOf } from '../../src/server/clients/client-origin.ts';
-import { admissionRoute } from '../../src/server/http/admission-route.ts';
-import { HttpServer } from '../../src/server/http/http-server.ts';
-import { HttpLogin } from '../../src/server/http/login.ts';
+} from '../../src/security/certificates/authority.ts';
+import { clientNamed, type Holder, serverOn } from '../../src/security/certificates/holder.ts';
+import { Invitations } from '../../src/security/certificates/invitations.ts';
+import { formatToken, type JoinToken, parseToken } from '../../src/security/certificates/token.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const HOUR_MS = 3_600_000;

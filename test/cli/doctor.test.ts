@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import t, { type Test } from 'tap';
 import { createProgram } from '../../src/cli/program.ts';
-import { readWhole } from '../../src/storage/disk.ts';
+import { readWhole } from '../../src/storage/disk/disk.ts';
 import { makeDirectory, type Outcome, directory as where } from '../storage/damage.ts';
 import { rows } from '../storage/damage-rows.ts';
 import type { MemoryDisk } from '../storage/memory-disk.ts';

@@ -7,7 +7,7 @@ import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { packagedService } from '../../src/cli/local-server.ts';
 import { run } from '../../src/cli/main.ts';
-import type { Terminal } from '../../src/cli/terminal.ts';
+import type { Terminal } from '../../src/cli/output/terminal.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import { toJson } from '../../src/base/json.ts';
-import { rowsTo, type Terminal } from '../../src/cli/terminal.ts';
+import { rowsTo, type Terminal } from '../../src/cli/output/terminal.ts';
 import { type RowFormat, rowPrinter } from '../../src/formats/row-printers.ts';
 import type { Value } from '../../src/protocol/values.ts';
 

@@ -2,7 +2,7 @@ import { cpSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { hashPassword } from '../../src/server/access/password-hash.ts';
+import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 

@@ -1,7 +1,7 @@
 import { cp } from 'node:fs/promises';
 import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { askControl } from '../../src/server/observe/control.ts';
+import { askControl } from '../../src/operations/observe/control.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort, launchServer } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';

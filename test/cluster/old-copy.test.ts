@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { askControl } from '../../src/server/observe/control.ts';
+import { askControl } from '../../src/operations/observe/control.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { freePort, startServer } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';

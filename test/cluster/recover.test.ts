@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { inspectDataDirectory } from '../../src/server/offline/inspection.ts';
+import { inspectDataDirectory } from '../../src/operations/offline/inspection.ts';
 import { cNodeMissing, startCNode } from '../interop/c-node.ts';
 import { dqlited } from '../support/command-line.ts';
 import { ciOnly } from '../support/settings.ts';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { packageVersion } from '../../src/server/process/package-version.ts';
+import { packageVersion } from '../../src/runtime/process/package-version.ts';
 import { builtRelease } from '../support/built-release.ts';
 import { dqlited } from '../support/command-line.ts';
 import { releases } from '../support/releases.ts';

@@ -2,8 +2,8 @@ import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { crc } from '../../src/storage/crc.ts';
-import { blockBytes, type Disk, readWhole, writeWhole } from '../../src/storage/disk.ts';
+import { crc } from '../../src/storage/disk/crc.ts';
+import { blockBytes, type Disk, readWhole, writeWhole } from '../../src/storage/disk/disk.ts';
 
 export interface DiskUnderTest {
   readonly disk: Disk;

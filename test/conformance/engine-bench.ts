@@ -2,10 +2,10 @@ import { assert } from '../../src/base/assert.ts';
 import { DqliteError } from '../../src/base/errors.ts';
 import type { Connection, Engine, Statement } from '../../src/sql/engine.ts';
 import { storageClass } from '../../src/sql/engine.ts';
-import type { Database } from '../../src/vfs/database.ts';
-import type { Image } from '../../src/vfs/image.ts';
+import type { CapturedPage } from '../../src/vfs/files/paged-database.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import type { CapturedPage } from '../../src/vfs/paged-database.ts';
+import type { Database } from '../../src/vfs/versions/database.ts';
+import type { Image } from '../../src/vfs/versions/image.ts';
 
 /** A value of SQL: a text is a string, a blob is a Buffer. */
 export type TestValue = bigint | number | string | Buffer | null;

@@ -1,7 +1,7 @@
 import type { Test } from 'tap';
 import type { SqliteConnection } from '../../src/sql/connection.ts';
-import { Database } from '../../src/vfs/database.ts';
-import type { CapturedPage } from '../../src/vfs/paged-database.ts';
+import type { CapturedPage } from '../../src/vfs/files/paged-database.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { Bench, codeOf, type EngineMaker, fill, type TestConnection } from './engine-bench.ts';
 
 /** After a loss of leadership the speculative transactions are dropped, and no connection may see them any more. */

@@ -2,9 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import type { Database } from '../../src/vfs/database.ts';
+import type { CapturedPage } from '../../src/vfs/files/paged-database.ts';
 import { deletedDatabasePage, emptyDatabasePage } from '../../src/vfs/page-one.ts';
-import type { CapturedPage } from '../../src/vfs/paged-database.ts';
+import type { Database } from '../../src/vfs/versions/database.ts';
 import {
   Bench,
   codeOf,

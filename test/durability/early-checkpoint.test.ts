@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
 import { SqlConnection } from '../support/sql-connection.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { checkCheckpoint } from '../../src/storage/checkpoint/check-file.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import type { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 

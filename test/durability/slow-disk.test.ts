@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap';
-import { askControl } from '../../src/server/observe/control.ts';
-import type { Status } from '../../src/server/observe/status.ts';
+import { askControl } from '../../src/operations/observe/control.ts';
+import type { Status } from '../../src/operations/observe/status.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { lastingPort } from '../support/server-process.ts';

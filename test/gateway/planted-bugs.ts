@@ -9,7 +9,7 @@ export interface TestedBug extends PlantedBug {
 /** Bugs in the page map, and in what the main thread and SQL threads hand to each other. */
 export const testedBugs: Readonly<Record<string, TestedBug>> = {
   'pages that only an older version has are used again at once': {
-    file: 'src/vfs/database.ts',
+    file: 'src/vfs/versions/database.ts',
     patches: [
       {
         find: 'if (this.#pinned.keep(thing, { birth, death })) return;',
@@ -20,7 +20,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     test: 'vfs/page-store.test.ts',
   },
   'nodes that only an older version has are used again at once': {
-    file: 'src/vfs/database.ts',
+    file: 'src/vfs/versions/database.ts',
     patches: [
       {
         find: 'if (this.#pinned.keep(thing, { birth, death })) return;',

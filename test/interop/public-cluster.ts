@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { TlsDialer } from '../../src/server/tls/tls-dialer.ts';
+import { TlsDialer } from '../../src/security/tls/tls-dialer.ts';
 import { TestCluster } from '../cluster/test-cluster.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

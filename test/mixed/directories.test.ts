@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { isJoining } from '../../src/storage/app-files.ts';
+import { isJoining } from '../../src/storage/directory/app-files.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { shellProgram } from '../interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { readCluster, readIdentity } from '../../src/storage/app-files.ts';
+import { readCluster, readIdentity } from '../../src/storage/directory/app-files.ts';
 import { errorLines, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';

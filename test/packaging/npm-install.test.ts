@@ -13,8 +13,8 @@ import {
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { packageVersion } from '../../src/server/process/package-version.ts';
-import { openDisk } from '../../src/storage/open-disk.ts';
+import { packageVersion } from '../../src/runtime/process/package-version.ts';
+import { openDisk } from '../../src/storage/disk/open-disk.ts';
 import { nodeRelease } from '../interop/tools.ts';
 import { daemonFor, directoryUntilExit, startDaemon } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';

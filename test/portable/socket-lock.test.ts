@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { isLockedBySocket, lockBySocket } from '../../src/storage/socket-lock.ts';
+import { isLockedBySocket, lockBySocket } from '../../src/storage/directory/socket-lock.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
 t.test('of many contenders at most one gets the lock', async (t) => {

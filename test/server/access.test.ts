@@ -1,14 +1,14 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { parseAccessFile } from '../../src/server/access/access-file.ts';
-import { PasswordChecks } from '../../src/server/access/password-checks.ts';
+import { parseAccessFile } from '../../src/security/access/access-file.ts';
+import { PasswordChecks } from '../../src/security/access/password-checks.ts';
 import {
   hashPassword,
   isPassword,
   type PasswordHash,
   parsePasswordHash,
-} from '../../src/server/access/password-hash.ts';
+} from '../../src/security/access/password-hash.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { SqlConnection, type WireFailure } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';

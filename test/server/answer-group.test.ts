@@ -3,11 +3,11 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import pino from 'pino';
 import t from 'tap';
 import type { Instant } from '../../src/base/ids.ts';
+import { AnswerGroup } from '../../src/frontends/dqlite/answer-group.ts';
+import { ClientConnection } from '../../src/frontends/dqlite/client-connection.ts';
+import { originOf } from '../../src/frontends/dqlite/client-origin.ts';
 import { anybody } from '../../src/gateway/ports/access.ts';
-import { AnswerGroup } from '../../src/server/clients/answer-group.ts';
-import { ClientConnection } from '../../src/server/clients/client-connection.ts';
-import { originOf } from '../../src/server/clients/client-origin.ts';
-import { readStatically } from '../../src/server/sockets/static-reads.ts';
+import { readStatically } from '../../src/runtime/sockets/static-reads.ts';
 import { Harness } from '../gateway/harness.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 

@@ -5,15 +5,15 @@ import t from 'tap';
 import { parseAddress } from '../../src/base/address.ts';
 import { UsageError } from '../../src/base/errors.ts';
 import type { ServerId } from '../../src/base/ids.ts';
-import { raftThreadOptions } from '../../src/server/daemon-options.ts';
-import { type Config, type FlagTexts, loadConfig } from '../../src/server/settings/config.ts';
+import { type Config, type FlagTexts, loadConfig } from '../../src/operations/settings/config.ts';
 import {
   fileKeyOf,
   flagOf,
   settingNames,
   settingOf,
   variableOf,
-} from '../../src/server/settings/options.ts';
+} from '../../src/operations/settings/options.ts';
+import { raftThreadOptions } from '../../src/server/daemon-options.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'dqlited-config-'));
 t.teardown(() => rmSync(directory, { recursive: true }));

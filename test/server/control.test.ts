@@ -2,9 +2,9 @@ import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { nullLogger } from '../../src/base/logger.ts';
-import { askControl, serveControl } from '../../src/server/observe/control.ts';
-import type { Operations } from '../../src/server/observe/operations.ts';
-import type { Status } from '../../src/server/observe/status.ts';
+import { askControl, serveControl } from '../../src/operations/observe/control.ts';
+import type { Operations } from '../../src/operations/observe/operations.ts';
+import type { Status } from '../../src/operations/observe/status.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
 const status = { version: '1' } as Status;

@@ -2,11 +2,11 @@ import t, { type Test } from 'tap';
 import { DqliteError } from '../../src/base/errors.ts';
 import type { Index, Instant, ServerId } from '../../src/base/ids.ts';
 import type { Logger } from '../../src/base/logger.ts';
+import { AppendTimes } from '../../src/cluster/consensus/append-times.ts';
+import type { RaftNodeStatus } from '../../src/cluster/consensus/raft-node.ts';
+import { DiskHealth, quickerVoter } from '../../src/cluster/members/disk-health.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { PeerStatus, RaftStatus } from '../../src/raft/status.ts';
-import { AppendTimes } from '../../src/server/consensus/append-times.ts';
-import type { RaftNodeStatus } from '../../src/server/consensus/raft-node.ts';
-import { DiskHealth, quickerVoter } from '../../src/server/members/disk-health.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const electionTimeoutMs = 3000;

@@ -1,8 +1,8 @@
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
 import type { Logger } from '../../src/base/logger.ts';
+import { FingerprintCheck } from '../../src/cluster/members/fingerprint-check.ts';
 import type { Report } from '../../src/protocol/report.ts';
-import { FingerprintCheck } from '../../src/server/members/fingerprint-check.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 /** Compares the sum `a` with those of the other members. `-`: a member does not answer. @returns what was logged, and done */

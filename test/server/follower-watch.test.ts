@@ -1,8 +1,8 @@
 import t from 'tap';
 import type { Index, Instant, ServerId } from '../../src/base/ids.ts';
 import type { Logger } from '../../src/base/logger.ts';
+import { FollowerWatch, logsOfMembers } from '../../src/cluster/members/follower-watch.ts';
 import type { PeerStatus, RaftStatus } from '../../src/raft/status.ts';
-import { FollowerWatch, logsOfMembers } from '../../src/server/members/follower-watch.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const electionTimeoutMs = 3000;

@@ -1,6 +1,6 @@
 import { Socket } from 'node:net';
 import t from 'tap';
-import { HandshakePlaces, type Place } from '../../src/server/tls/handshake-places.ts';
+import { HandshakePlaces, type Place } from '../../src/security/tls/handshake-places.ts';
 import { until } from './socket-pair.ts';
 
 /** Two places for each group, and who got one, in this order. */

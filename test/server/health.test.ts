@@ -1,9 +1,9 @@
 import t from 'tap';
 import type { Index, ServerId, Term } from '../../src/base/ids.ts';
+import { type HealthFacts, healthOf } from '../../src/operations/observe/health.ts';
+import { toleratedFailures } from '../../src/operations/observe/status-report.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { RaftStatus } from '../../src/raft/status.ts';
-import { type HealthFacts, healthOf } from '../../src/server/observe/health.ts';
-import { toleratedFailures } from '../../src/server/observe/status-report.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { heapOptions } from '../../src/server/process/heap-options.ts';
+import { heapOptions } from '../../src/runtime/process/heap-options.ts';
 
 t.test('V8 still has the options for its heap', async (t) => {
   const options = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });

@@ -2,12 +2,16 @@ import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { statementsOf } from '../../src/base/sql-statements.ts';
-import { parseJson } from '../../src/server/http/body/json.ts';
-import { JsonMistake, JsonParser, NumberLiteral } from '../../src/server/http/body/json-parser.ts';
-import { placeOf } from '../../src/server/http/body/place.ts';
-import { Script } from '../../src/server/http/body/script.ts';
-import { blobValue } from '../../src/server/http/body/values.ts';
-import { inSlices } from '../../src/server/http/time-slice.ts';
+import { parseJson } from '../../src/frontends/http/body/json.ts';
+import {
+  JsonMistake,
+  JsonParser,
+  NumberLiteral,
+} from '../../src/frontends/http/body/json-parser.ts';
+import { placeOf } from '../../src/frontends/http/body/place.ts';
+import { Script } from '../../src/frontends/http/body/script.ts';
+import { blobValue } from '../../src/frontends/http/body/values.ts';
+import { inSlices } from '../../src/frontends/http/time-slice.ts';
 import { mutated } from '../support/mutations.ts';
 import { numberSetting } from '../support/settings.ts';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { endTogether, startTogether } from '../../src/server/http/together.ts';
+import { endTogether, startTogether } from '../../src/frontends/http/together.ts';
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 

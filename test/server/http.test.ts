@@ -2,7 +2,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import { networkInterfaces } from 'node:os';
 import t from 'tap';
-import { Router } from '../../src/server/http/route.ts';
+import { Router } from '../../src/frontends/http/route.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/server-process.ts';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect, type Database } from '../../packages/client/src/index.ts';
-import { askControl } from '../../src/server/observe/control.ts';
+import { askControl } from '../../src/operations/observe/control.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { MainThreadWatch } from '../../src/server/thread/main-thread-watch.ts';
+import { MainThreadWatch } from '../../src/cluster/raft-thread/main-thread-watch.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 /** A watch with a limit of a second, over a main thread that the test plays. */

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
+import { MemberFormats } from '../../src/cluster/members/member-formats.ts';
 import { knownFormats, type Report } from '../../src/protocol/report.ts';
 import type { Server } from '../../src/raft/types.ts';
-import { MemberFormats } from '../../src/server/members/member-formats.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const server = (id: number): Server => ({

@@ -1,10 +1,10 @@
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
+import type { Introduction } from '../../src/cluster/peers/introduction.ts';
+import { MovedMembers } from '../../src/cluster/peers/moved-members.ts';
+import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
 import type { Sender, Transition } from '../../src/raft/events.ts';
-import type { Introduction } from '../../src/server/peers/introduction.ts';
-import { MovedMembers } from '../../src/server/peers/moved-members.ts';
-import { peerLimits } from '../../src/server/peers/peer-limits.ts';
 import { placeWith, TestClock, turns, worldFor } from './peer-world.ts';
 
 const cluster = 'c1';

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { nextRestart } from '../../src/server/observe/next-restart.ts';
-import type { ClusterOverview, MemberOverview } from '../../src/server/observe/overview.ts';
+import { nextRestart } from '../../src/operations/observe/next-restart.ts';
+import type { ClusterOverview, MemberOverview } from '../../src/operations/observe/overview.ts';
 
 const address = (id: number): string => `10.0.0.${id}:9001`;
 

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
+import { nextStep } from '../../src/cluster/forming/next-step.ts';
 import type { Report } from '../../src/protocol/report.ts';
-import { nextStep } from '../../src/server/forming/next-step.ts';
 
 const list = ['a:1', 'b:1', 'c:1'];
 const rules = { atLeast: 3, voters: 3, standbys: 3 };

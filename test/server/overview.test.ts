@@ -1,9 +1,9 @@
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
+import { overviewOf } from '../../src/operations/observe/overview.ts';
 import type { Role } from '../../src/protocol/log.ts';
 import type { Report } from '../../src/protocol/report.ts';
 import type { MemberLog } from '../../src/protocol/responses.ts';
-import { overviewOf } from '../../src/server/observe/overview.ts';
 
 const address = (id: number): string => `10.0.0.${id}:9001`;
 const server = (id: number, role: Role = 'voter') => ({

@@ -1,10 +1,10 @@
 import { PassThrough } from 'node:stream';
 import t, { type Test } from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
+import { type Introduction, mayBeAt } from '../../src/cluster/peers/introduction.ts';
+import { type AdmissionParts, PeerAdmission } from '../../src/cluster/peers/peer-admission.ts';
+import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
 import type { Sender, Transition } from '../../src/raft/events.ts';
-import { type Introduction, mayBeAt } from '../../src/server/peers/introduction.ts';
-import { type AdmissionParts, PeerAdmission } from '../../src/server/peers/peer-admission.ts';
-import { peerLimits } from '../../src/server/peers/peer-limits.ts';
 import { placeWith, TestClock, turns } from './peer-world.ts';
 
 /** The answers of the servers, by address. A server without an entry does not answer. */

@@ -3,14 +3,17 @@ import { connect, type Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import type { ServerId, Term } from '../../src/base/ids.ts';
-import { connectTo } from '../../src/native/endpoints.ts';
-import { peerLimits } from '../../src/server/peers/peer-limits.ts';
-import { DescriptorReceiver, DescriptorSender } from '../../src/server/thread/peer-handover.ts';
+import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
+import {
+  DescriptorReceiver,
+  DescriptorSender,
+} from '../../src/cluster/raft-thread/peer-handover.ts';
 import {
   type RelayMessage,
   RelayReceiver,
   RelaySender,
-} from '../../src/server/thread/peer-relay.ts';
+} from '../../src/cluster/raft-thread/peer-relay.ts';
+import { connectTo } from '../../src/native/endpoints.ts';
 import {
   adopt,
   append,

@@ -3,8 +3,8 @@ import { Duplex } from 'node:stream';
 import t, { type Test } from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { type PeerLimits, peerLimits } from '../../src/server/peers/peer-limits.ts';
-import { PeerOutlet } from '../../src/server/peers/peer-outlet.ts';
+import { type PeerLimits, peerLimits } from '../../src/cluster/peers/peer-limits.ts';
+import { PeerOutlet } from '../../src/cluster/peers/peer-outlet.ts';
 import {
   type Accepted,
   append,

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
-import { peerLimits } from '../../src/server/peers/peer-limits.ts';
+import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
 import {
   adopt,
   dialling,

@@ -7,6 +7,8 @@ import type { Clock } from '../../src/base/clock.ts';
 import type { Index, Instant, ServerId, Term } from '../../src/base/ids.ts';
 import { type Logger, nullLogger } from '../../src/base/logger.ts';
 import { seededRandom } from '../../src/base/random.ts';
+import { type PeerLimits, peerLimits } from '../../src/cluster/peers/peer-limits.ts';
+import { Peers, type PeersParts } from '../../src/cluster/peers/peers.ts';
 import { listenOn } from '../../src/native/endpoints.ts';
 import { Framer } from '../../src/protocol/framer.ts';
 import { encodePeerMessage } from '../../src/protocol/peer-codec.ts';
@@ -16,8 +18,6 @@ import { decodeRequest } from '../../src/protocol/requests.ts';
 import type { Sender, Transition } from '../../src/raft/events.ts';
 import type { PeerMessage } from '../../src/raft/messages.ts';
 import type { Server as Member, SnapshotData, SnapshotMeta } from '../../src/raft/types.ts';
-import { type PeerLimits, peerLimits } from '../../src/server/peers/peer-limits.ts';
-import { Peers, type PeersParts } from '../../src/server/peers/peers.ts';
 
 /** A clock that the test advances. The turns of the event loop are real, because the sockets are real. */
 export class TestClock implements Clock {

@@ -1,8 +1,8 @@
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
+import { introduction } from '../../src/cluster/peers/peer-dial.ts';
 import { isForRaft } from '../../src/raft/messages.ts';
-import { introduction } from '../../src/server/peers/peer-dial.ts';
 import {
   adopt,
   append,

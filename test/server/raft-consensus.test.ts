@@ -2,15 +2,15 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Index, Instant, ServerId, Term } from '../../src/base/ids.ts';
-import type { Applied, Change, Transition } from '../../src/raft/events.ts';
-import type { StateMachine } from '../../src/raft/ports.ts';
-import type { Snapshot } from '../../src/raft/types.ts';
 import {
   RaftConsensus,
   type RaftQuestion,
   type RaftRequests,
-} from '../../src/server/consensus/raft-consensus.ts';
-import { SharedLease } from '../../src/server/thread/shared-lease.ts';
+} from '../../src/cluster/consensus/raft-consensus.ts';
+import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
+import type { Applied, Change, Transition } from '../../src/raft/events.ts';
+import type { StateMachine } from '../../src/raft/ports.ts';
+import type { Snapshot } from '../../src/raft/types.ts';
 
 const leading: Transition = {
   state: 'leader',

@@ -6,6 +6,9 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { Index, ServerId, Term } from '../../src/base/ids.ts';
 import { nullLogger } from '../../src/base/logger.ts';
+import { openRaftStore } from '../../src/cluster/consensus/raft-storage.ts';
+import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
+import { RaftThread, type RaftThreadOptions } from '../../src/cluster/raft-thread/raft-thread.ts';
 import { encodeConfiguration } from '../../src/protocol/configuration.ts';
 import { Framer } from '../../src/protocol/framer.ts';
 import type { Server } from '../../src/protocol/log.ts';
@@ -16,10 +19,7 @@ import type { Applied, Ticket, Transition } from '../../src/raft/events.ts';
 import { type RaftOptions, raftOptions } from '../../src/raft/options.ts';
 import type { StateMachine } from '../../src/raft/ports.ts';
 import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';
-import { openRaftStore } from '../../src/server/consensus/raft-storage.ts';
-import { peerLimits } from '../../src/server/peers/peer-limits.ts';
-import { nodeClock } from '../../src/server/process/node-clock.ts';
-import { RaftThread, type RaftThreadOptions } from '../../src/server/thread/raft-thread.ts';
+import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 
 /** A state machine that keeps all applied commands as text. Its snapshot is the list of the commands. */
 class RecordingMachine implements StateMachine {

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { RaftOptions } from '../../src/raft/options.ts';
-import { nodeClock } from '../../src/server/process/node-clock.ts';
+import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 import { directoryFor, TestServer } from './raft-servers.ts';
 
 async function clusterFor(

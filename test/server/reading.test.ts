@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { loadNativeAddon } from '../../src/native/addon.ts';
-import { clientReading } from '../../src/server/sockets/batch-reads.ts';
-import { SocketWriter } from '../../src/server/sockets/direct-writes.ts';
-import type { StartReading } from '../../src/server/sockets/reading.ts';
+import { clientReading } from '../../src/runtime/sockets/batch-reads.ts';
+import { SocketWriter } from '../../src/runtime/sockets/direct-writes.ts';
+import type { StartReading } from '../../src/runtime/sockets/reading.ts';
 import { noise, pair, until } from './socket-pair.ts';
 
 const { addon, reason } = loadNativeAddon();

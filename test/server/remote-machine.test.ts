@@ -1,14 +1,14 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
-import type { Applied } from '../../src/raft/events.ts';
-import { NodeEnd, type RemoteNodeParts } from '../../src/server/thread/node-end.ts';
-import { SharedLease } from '../../src/server/thread/shared-lease.ts';
-import { ThreadChannel } from '../../src/server/thread/thread-channel.ts';
+import { NodeEnd, type RemoteNodeParts } from '../../src/cluster/raft-thread/node-end.ts';
+import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
+import { ThreadChannel } from '../../src/cluster/raft-thread/thread-channel.ts';
 import {
   type FromRaft,
   type ToRaft,
   unbatchApplied,
-} from '../../src/server/thread/thread-messages.ts';
+} from '../../src/cluster/raft-thread/thread-messages.ts';
+import type { Applied } from '../../src/raft/events.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const term = 1 as Term;

@@ -6,16 +6,16 @@ import { readKey } from '../../src/archive/place.ts';
 import { UsageError } from '../../src/base/errors.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { markedEncoding, textOfFile } from '../../src/base/text-file.ts';
-import { parseAccessFile } from '../../src/server/access/access-file.ts';
-import { hashPassword } from '../../src/server/access/password-hash.ts';
-import { loadConfig } from '../../src/server/settings/config.ts';
+import { loadConfig } from '../../src/operations/settings/config.ts';
 import {
   fileKeyOf,
   settingNames,
   settingOf,
   variableOf,
-} from '../../src/server/settings/options.ts';
-import { readCredentials } from '../../src/server/tls/credentials.ts';
+} from '../../src/operations/settings/options.ts';
+import { parseAccessFile } from '../../src/security/access/access-file.ts';
+import { hashPassword } from '../../src/security/access/password-hash.ts';
+import { readCredentials } from '../../src/security/tls/credentials.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';

@@ -3,8 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import t from 'tap';
+import { SharedMemoryAccount } from '../../src/cluster/raft-thread/shared-memory-account.ts';
 import { loadNativeAddon } from '../../src/native/addon.ts';
-import { SharedMemoryAccount } from '../../src/server/thread/shared-memory-account.ts';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;

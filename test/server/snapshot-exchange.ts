@@ -1,11 +1,11 @@
-import type { SnapshotMessage } from '../../src/protocol/snapshot-messages.ts';
-import type { RaftStore } from '../../src/raft/ports.ts';
-import type { Snapshot, Term } from '../../src/raft/types.ts';
 import {
   type OwnPagesUse,
   SnapshotAssembly,
-} from '../../src/server/snapshots/snapshot-assembly.ts';
-import { SnapshotOffer } from '../../src/server/snapshots/snapshot-offer.ts';
+} from '../../src/cluster/catch-up/snapshot-assembly.ts';
+import { SnapshotOffer } from '../../src/cluster/catch-up/snapshot-offer.ts';
+import type { SnapshotMessage } from '../../src/protocol/snapshot-messages.ts';
+import type { RaftStore } from '../../src/raft/ports.ts';
+import type { Snapshot, Term } from '../../src/raft/types.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 
 /** What a test changes in an exchange. */

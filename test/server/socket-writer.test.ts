@@ -1,6 +1,6 @@
 import t from 'tap';
-import { SocketWriter } from '../../src/server/sockets/direct-writes.ts';
-import { readStatically } from '../../src/server/sockets/static-reads.ts';
+import { SocketWriter } from '../../src/runtime/sockets/direct-writes.ts';
+import { readStatically } from '../../src/runtime/sockets/static-reads.ts';
 import { noise, pair, until } from './socket-pair.ts';
 
 t.test(

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { reasonForNoLeader } from '../../src/server/observe/status-report.ts';
+import { reasonForNoLeader } from '../../src/operations/observe/status-report.ts';
 import { id, instant, members, TestServer, testOptions } from '../raft/cluster.ts';
 
 t.test(

@@ -4,16 +4,16 @@ import t, { type Test } from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { SharedArena, sharedChunkBytes } from '../../src/base/shared-arena.ts';
-import { loadNativeAddon } from '../../src/native/addon.ts';
-import { nodeClock } from '../../src/server/process/node-clock.ts';
-import { newLane } from '../../src/server/thread/fast-lane.ts';
-import { ThreadChannel } from '../../src/server/thread/thread-channel.ts';
+import { newLane } from '../../src/cluster/raft-thread/fast-lane.ts';
+import { ThreadChannel } from '../../src/cluster/raft-thread/thread-channel.ts';
 import {
   batchProposals,
   type FromRaft,
   type ToRaft,
   unbatchProposals,
-} from '../../src/server/thread/thread-messages.ts';
+} from '../../src/cluster/raft-thread/thread-messages.ts';
+import { loadNativeAddon } from '../../src/native/addon.ts';
+import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 
 const { reason } = loadNativeAddon();
 const term = 3 as Term;

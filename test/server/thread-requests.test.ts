@@ -1,17 +1,17 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { SharedArena } from '../../src/base/shared-arena.ts';
-import { addTime, encodePart, pageBytes } from '../../src/protocol/commands.ts';
-import type { Transition } from '../../src/raft/events.ts';
-import { MachineEnd } from '../../src/server/thread/machine-end.ts';
-import { SharedLease } from '../../src/server/thread/shared-lease.ts';
-import { ThreadChannel } from '../../src/server/thread/thread-channel.ts';
+import { MachineEnd } from '../../src/cluster/raft-thread/machine-end.ts';
+import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
+import { ThreadChannel } from '../../src/cluster/raft-thread/thread-channel.ts';
 import {
   type FromRaft,
   type ToRaft,
   unbatchProposals,
-} from '../../src/server/thread/thread-messages.ts';
-import { ThreadRequests } from '../../src/server/thread/thread-requests.ts';
+} from '../../src/cluster/raft-thread/thread-messages.ts';
+import { ThreadRequests } from '../../src/cluster/raft-thread/thread-requests.ts';
+import { addTime, encodePart, pageBytes } from '../../src/protocol/commands.ts';
+import type { Transition } from '../../src/raft/events.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const term = 3 as Term;

@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { pieceOf, timeOfDay } from '../../src/server/observe/trace-writer.ts';
+import { pieceOf, timeOfDay } from '../../src/operations/observe/trace-writer.ts';
 
 t.test('a line has the time, the server, the part and no control characters', (t) => {
   const program = `
-    import { openTrace, traceOptions } from './src/server/observe/trace-writer.ts';
+    import { openTrace, traceOptions } from './src/operations/observe/trace-writer.ts';
     const trace = openTrace(traceOptions(['disk', 'requests'], 7n));
     trace.disk('a\\u001b[31m\\nb');
     trace.sql?.('this part is off');`;

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import type { Instant } from '../../src/base/ids.ts';
-import { type LongTurn, TurnWatch, watchTurns } from '../../src/server/process/turn-watch.ts';
+import { type LongTurn, TurnWatch, watchTurns } from '../../src/runtime/process/turn-watch.ts';
 
 /** A thread that the test plays. */
 class PlayedThread {

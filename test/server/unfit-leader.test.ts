@@ -1,8 +1,8 @@
 import t from 'tap';
 import { DqliteError } from '../../src/base/errors.ts';
 import { nullLogger } from '../../src/base/logger.ts';
+import { UnfitLeader } from '../../src/cluster/members/unfit-leader.ts';
 import type { Transition } from '../../src/raft/events.ts';
-import { UnfitLeader } from '../../src/server/members/unfit-leader.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 /** A leader with simulated Raft. The test sets its place in the cluster, and whether transfers fail. */

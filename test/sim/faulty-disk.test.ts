@@ -1,6 +1,6 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { type Disk, readWhole, writeWhole } from '../../src/storage/disk.ts';
+import { type Disk, readWhole, writeWhole } from '../../src/storage/disk/disk.ts';
 import { diskConformance } from '../conformance/disk.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { FaultyDisk } from './faulty-disk.ts';

@@ -1,7 +1,7 @@
 import { basename, dirname } from 'node:path';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
-import type { Disk, LogFile, ReadableFile, WritableFile } from '../../src/storage/disk.ts';
+import type { Disk, LogFile, ReadableFile, WritableFile } from '../../src/storage/disk/disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 import { FaultyFile, type WriteUnderWay } from './faulty-file.ts';
 

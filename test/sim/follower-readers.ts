@@ -6,7 +6,7 @@ import { AnswerConditions } from '../../src/gateway/reads/answer-conditions.ts';
 import { FollowerProof } from '../../src/gateway/reads/follower-proof.ts';
 import { type Steps, Task } from '../../src/gateway/waiting/task.ts';
 import type { EntryName } from '../../src/protocol/log.ts';
-import type { Replica } from '../../src/sql/replica.ts';
+import type { Replica } from '../../src/replica/replica.ts';
 import { request } from '../support/wire.ts';
 import { GatewayConnection, NoAnswer } from './gateway-connection.ts';
 import type { Histories } from './histories.ts';

@@ -1,8 +1,8 @@
 import type { ServerId } from '../../src/base/ids.ts';
 import type { Random } from '../../src/base/random.ts';
+import { Formation, type WayIn } from '../../src/cluster/forming/formation.ts';
 import type { Server } from '../../src/protocol/log.ts';
 import type { Founding, Report } from '../../src/protocol/report.ts';
-import { Formation, type WayIn } from '../../src/server/forming/formation.ts';
 import { Violation } from './violation.ts';
 import { VirtualClock } from './virtual-clock.ts';
 

@@ -1,21 +1,21 @@
 import type { Random } from '../../src/base/random.ts';
-import type { RaftStore } from '../../src/raft/ports.ts';
-import type { RaftRequests } from '../../src/server/consensus/raft-consensus.ts';
-import { type DrivenByRaft, MachineEnd } from '../../src/server/thread/machine-end.ts';
+import type { RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
+import { type DrivenByRaft, MachineEnd } from '../../src/cluster/raft-thread/machine-end.ts';
 import {
   awaitingSnapshots,
   NodeEnd,
   type RemoteNodeParts,
-} from '../../src/server/thread/node-end.ts';
-import { SharedLease } from '../../src/server/thread/shared-lease.ts';
-import { ThreadChannel } from '../../src/server/thread/thread-channel.ts';
+} from '../../src/cluster/raft-thread/node-end.ts';
+import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
+import { ThreadChannel } from '../../src/cluster/raft-thread/thread-channel.ts';
 import type {
   FromNode,
   FromRaft,
   ToNode,
   ToRaft,
-} from '../../src/server/thread/thread-messages.ts';
-import { ThreadRequests } from '../../src/server/thread/thread-requests.ts';
+} from '../../src/cluster/raft-thread/thread-messages.ts';
+import { ThreadRequests } from '../../src/cluster/raft-thread/thread-requests.ts';
+import type { RaftStore } from '../../src/raft/ports.ts';
 import type { HostClock } from './host-clock.ts';
 import type { RaftProcess } from './network.ts';
 import { type PortOptions, SimulatedPort } from './simulated-port.ts';

@@ -1,12 +1,12 @@
 import { assert } from '../../src/base/assert.ts';
 import { nullLogger } from '../../src/base/logger.ts';
 import type { Random } from '../../src/base/random.ts';
+import { RaftConsensus, type RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
 import type { Settlement, Ticket, Transition } from '../../src/raft/events.ts';
 import type { RaftOptions } from '../../src/raft/options.ts';
 import type { RaftStore, StateMachine } from '../../src/raft/ports.ts';
 import type { Configuration, ServerId } from '../../src/raft/types.ts';
-import { RaftConsensus, type RaftRequests } from '../../src/server/consensus/raft-consensus.ts';
-import { bootstrap, isFresh } from '../../src/storage/bootstrap.ts';
+import { bootstrap, isFresh } from '../../src/storage/directory/bootstrap.ts';
 import { DiskRaftStore } from '../../src/storage/raft-store.ts';
 import type { FaultyDisk } from './faulty-disk.ts';
 import type { HostClock } from './host-clock.ts';

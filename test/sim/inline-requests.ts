@@ -1,7 +1,7 @@
 import type { Term } from '../../src/base/ids.ts';
+import type { RaftQuestion, RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
 import { encoded, type UnencodedPart } from '../../src/protocol/unencoded-part.ts';
 import type { RequestEvent, Ticket } from '../../src/raft/events.ts';
-import type { RaftQuestion, RaftRequests } from '../../src/server/consensus/raft-consensus.ts';
 import type { RaftProcess } from './network.ts';
 
 /** Requests to a Raft on the same thread. */

@@ -1,12 +1,12 @@
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
+import { SnapshotInflow } from '../../src/cluster/peers/peer-snapshot-inflow.ts';
 import { describeMessage } from '../../src/raft/describe.ts';
 import { Driver } from '../../src/raft/driver.ts';
 import type { Outbound, Sender } from '../../src/raft/events.ts';
 import type { PeerMessage } from '../../src/raft/messages.ts';
 import type { RaftStore } from '../../src/raft/ports.ts';
 import type { ServerId, Snapshot, SnapshotMeta, Term } from '../../src/raft/types.ts';
-import { SnapshotInflow } from '../../src/server/peers/peer-snapshot-inflow.ts';
 import type { Host } from './host.ts';
 import type { Network, NetworkOptions, RaftParts, RaftProcess } from './network.ts';
 import { nameOf, Paths } from './paths.ts';

@@ -1,7 +1,7 @@
+import type { RemoteNode } from '../../src/cluster/raft-thread/node-end.ts';
 import type { Driver, DriverParts } from '../../src/raft/driver.ts';
 import type { Outbound } from '../../src/raft/events.ts';
 import type { ServerId } from '../../src/raft/types.ts';
-import type { RemoteNode } from '../../src/server/thread/node-end.ts';
 import type { Host } from './host.ts';
 
 /** Raft in one process, whatever carries its messages. */

@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bug.ts';
 /** Mistakes in the founding of a cluster. */
 export const formingBugs: Readonly<Record<string, PlantedBug>> = {
   'a cluster is founded without the servers that do not answer': {
-    file: 'src/server/forming/next-step.ts',
+    file: 'src/cluster/forming/next-step.ts',
     patches: [
       { find: 'if (silent.length > 0 && mayLeaveOut.length === 0) {', replace: 'if (false) {' },
       { find: 'if (reports.length < atLeast && mayLeaveOut', replace: 'if (false && mayLeaveOut' },
@@ -14,7 +14,7 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
     within: 20,
   },
   'members without a leader do not count': {
-    file: 'src/server/forming/next-step.ts',
+    file: 'src/cluster/forming/next-step.ts',
     patches: [
       {
         find: "reports.filter(({ state }) => state === 'member')",
@@ -26,7 +26,7 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
     within: 20,
   },
   'a cluster is founded without asking the others whether they agree': {
-    file: 'src/server/forming/formation.ts',
+    file: 'src/cluster/forming/formation.ts',
     patches: [
       { find: 'return (await this.#allAgree(founding)) ? this', replace: 'return true ? this' },
     ],

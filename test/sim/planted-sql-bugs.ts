@@ -76,27 +76,27 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     step: 2,
   },
   'the entry of several transactions has only the pages of the last one': {
-    file: 'src/sql/outgoing.ts',
+    file: 'src/replica/outgoing.ts',
     patches: [{ find: 'of this.#transactions) {', replace: 'of this.#transactions.slice(-1)) {' }],
     why: 'the other servers miss rows that clients were told are written',
     step: 2,
     within: 150,
   },
   'a change counter of a database is used twice': {
-    file: 'src/vfs/change-counter.ts',
+    file: 'src/vfs/versions/change-counter.ts',
     patches: [{ find: '(this.#last + 1) >>> 0', replace: '(this.#last + 1) & 3' }],
     why: 'an SQL connection uses old pages from its cache',
     step: 10,
     within: 150,
   },
   'a server executes SQL before its snapshot is restored': {
-    file: 'src/sql/state-machine.ts',
+    file: 'src/replica/state-machine.ts',
     patches: [{ find: '    if (this.#held !== undefined) return undefined;\n', replace: '' }],
     why: 'a new leader that is still restoring answers from half a database',
     step: 10,
   },
   'a snapshot is restored while the previous one is still being restored': {
-    file: 'src/sql/state-machine.ts',
+    file: 'src/replica/state-machine.ts',
     patches: [
       {
         find: 'this.#restored.then(() => this.#restoreNow(snapshot, held))',
@@ -127,7 +127,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     within: 60,
   },
   'a new version changes the page map of the version before': {
-    file: 'src/vfs/page-map.ts',
+    file: 'src/vfs/versions/page-map.ts',
     patches: [
       {
         find: 'if (this.#nodes.births[node] === this.#version) return node;',
@@ -139,14 +139,14 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     within: 60,
   },
   'a server keeps the parts of a transaction whose leader is lost': {
-    file: 'src/sql/state-machine.ts',
+    file: 'src/replica/state-machine.ts',
     patches: [{ find: 'if (entry.term !== this.#appliedTerm) this.#dropParts();', replace: '' }],
     why: 'the next large transaction begins with pages of the lost one',
     step: 10,
     within: 150,
   },
   'a former leader forgets the parts that are committed': {
-    file: 'src/sql/state-machine.ts',
+    file: 'src/replica/state-machine.ts',
     patches: [{ find: 'begun.get(replica) ?? 0', replace: '0 * (begun.get(replica) ?? 0)' }],
     why: 'the next leader commits the rest, and this server has only half of the transaction',
     step: 10,

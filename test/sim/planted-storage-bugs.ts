@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bug.ts';
 /** Bugs in the storage of the log, the vote and the snapshots. */
 export const storageBugs: Readonly<Record<string, PlantedBug>> = {
   'a vote is not synced to the disk': {
-    file: 'src/storage/metadata.ts',
+    file: 'src/storage/directory/metadata.ts',
     patches: [
       {
         find: '    await file.write(bytes, 0);\n    await file.sync();',
@@ -13,7 +13,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'after a power cut a server votes a second time in one term',
   },
   'the directory of a new snapshot is not synced': {
-    file: 'src/storage/snapshot-files.ts',
+    file: 'src/storage/snapshot/snapshot-files.ts',
     patches: [
       {
         find: '    await stored.moveTo(path);\n    await this.#disk.syncDirectory(this.#directory);',
@@ -28,7 +28,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the server relies on a vote that is not durable, and a power cut removes that vote',
   },
   'writes are acknowledged before they are durable': {
-    file: 'src/storage/write-queue.ts',
+    file: 'src/storage/log/write-queue.ts',
     patches: [
       {
         find: '        await this.#carryOut(group);\n        for (const { resolve } of group) resolve();',
@@ -40,7 +40,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     within: 10,
   },
   'the log writer forgets the start of a half-filled block': {
-    file: 'src/storage/segment-writer.ts',
+    file: 'src/storage/log/segment-writer.ts',
     patches: [
       {
         find: '    this.#buffer.copyWithin(0, whole, this.#filled);\n',
@@ -60,7 +60,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'after a restart the log holds entries of a deposed leader again',
   },
   'old segments are removed without a sync in between': {
-    file: 'src/storage/segments.ts',
+    file: 'src/storage/log/segments.ts',
     patches: [
       {
         find: '    for (const segment of covered) {\n      await this.#disk.remove(this.#pathOf(segment));\n      await this.#disk.syncDirectory(this.#directory);\n    }\n',
@@ -71,7 +71,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'after a power cut an older segment may exist while a newer one is gone: the log has a gap',
   },
   'a truncation removes the oldest segment first': {
-    file: 'src/storage/segments.ts',
+    file: 'src/storage/log/segments.ts',
     patches: [{ find: 'segments.toReversed()', replace: 'segments' }],
     why: 'a crash in the middle leaves a gap in the log',
   },
@@ -99,7 +99,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a crash between the two writes leaves entries of a term that the server does not know',
   },
   'batches of a segment are taken for single entries when they are read again': {
-    file: 'src/storage/segment-reader.ts',
+    file: 'src/storage/log/segment-reader.ts',
     patches: [
       {
         find: 'at = { offset: next, first: (at.first + count) as Index };',

@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bug.ts';
 /** Mistakes between the thread of Raft and the main thread. */
 export const threadBugs: Readonly<Record<string, PlantedBug>> = {
   'the lease of a later leadership counts': {
-    file: 'src/server/thread/shared-lease.ts',
+    file: 'src/cluster/raft-thread/shared-lease.ts',
     patches: [{ find: 'this.#term[0] === term && this', replace: 'term !== undefined && this' }],
     why: 'a main thread that has not heard of the leaders in between answers from before them',
   },
@@ -18,7 +18,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a write that its client was told is lost is committed on top of what others wrote since',
   },
   'a transfer overtakes what was proposed before it': {
-    file: 'src/server/thread/thread-requests.ts',
+    file: 'src/cluster/raft-thread/thread-requests.ts',
     patches: [
       {
         find: '    this.#closeBatch();\n    const ticket',
@@ -28,7 +28,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a write that was there before the handover is lost with it',
   },
   'the machine proposes while leadership is handed over': {
-    file: 'src/server/consensus/raft-consensus.ts',
+    file: 'src/cluster/consensus/raft-consensus.ts',
     patches: [
       {
         find: "    if (this.#latest.state === 'leader') this.#announce();\n    try {",
@@ -42,7 +42,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'what is proposed behind the transfer is lost with the leadership',
   },
   'the machine proposes while its leader is removed': {
-    file: 'src/server/consensus/raft-consensus.ts',
+    file: 'src/cluster/consensus/raft-consensus.ts',
     patches: [
       {
         find: 'change.id === this.#parts.self && !votes',
@@ -57,7 +57,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the snapshot holds half of one state and half of another',
   },
   'own entries travel twice between the threads': {
-    file: 'src/server/thread/thread-messages.ts',
+    file: 'src/cluster/raft-thread/thread-messages.ts',
     patches: [
       { find: 'tickets.push(ticket ?? 0);', replace: 'tickets.push(0);' },
       {

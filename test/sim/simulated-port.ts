@@ -1,7 +1,7 @@
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
-import type { Transfer } from '../../src/server/thread/snapshot-stream.ts';
-import type { Port } from '../../src/server/thread/thread-channel.ts';
+import type { Transfer } from '../../src/cluster/raft-thread/snapshot-stream.ts';
+import type { Port } from '../../src/cluster/raft-thread/thread-channel.ts';
 import type { HostClock } from './host-clock.ts';
 
 /** How long messages wait until a thread looks at them. Times are in milliseconds. */

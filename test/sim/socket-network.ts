@@ -1,12 +1,12 @@
 import { Duplex } from 'node:stream';
 import { nullLogger } from '../../src/base/logger.ts';
 import type { Random } from '../../src/base/random.ts';
+import { RaftNode } from '../../src/cluster/consensus/raft-node.ts';
+import { introduction } from '../../src/cluster/peers/peer-dial.ts';
+import { type PeerLimits, peerLimits } from '../../src/cluster/peers/peer-limits.ts';
+import type { PeerQuestions } from '../../src/cluster/peers/peer-questions.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { ServerId } from '../../src/raft/types.ts';
-import { RaftNode } from '../../src/server/consensus/raft-node.ts';
-import { introduction } from '../../src/server/peers/peer-dial.ts';
-import { type PeerLimits, peerLimits } from '../../src/server/peers/peer-limits.ts';
-import type { PeerQuestions } from '../../src/server/peers/peer-questions.ts';
 import type { Host } from './host.ts';
 import type { Network, NetworkOptions, RaftParts, RaftProcess } from './network.ts';
 import { Paths } from './paths.ts';

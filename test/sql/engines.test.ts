@@ -1,5 +1,5 @@
 import t from 'tap';
-import { engineNames, loadEngine } from '../../src/server/sql/engine-loader.ts';
+import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import type { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { engineConformance } from '../conformance/engine.ts';

@@ -1,6 +1,6 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { FreedPages, fewPages } from '../../src/sql/freed-pages.ts';
+import { FreedPages, fewPages } from '../../src/replica/freed-pages.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';

@@ -3,9 +3,9 @@ import type { Index, Term } from '../../src/base/ids.ts';
 import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import { encoded } from '../../src/protocol/unencoded-part.ts';
 import type { Applied, Ticket, Transition } from '../../src/raft/events.ts';
-import { SqlStateMachine } from '../../src/sql/state-machine.ts';
-import type { Database } from '../../src/vfs/database.ts';
+import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import type { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const limits = { maxDatabases: 9, maxSpeculativeTransactions: 100, maxSpeculativePages: 10_000 };

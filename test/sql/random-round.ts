@@ -1,7 +1,7 @@
 import { assert } from '../../src/base/assert.ts';
 import { DqliteError } from '../../src/base/errors.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';
-import type { SpeculativeTransaction } from '../../src/vfs/paged-database.ts';
+import type { SpeculativeTransaction } from '../../src/vfs/files/paged-database.ts';
 import {
   Bench,
   type EngineMaker,

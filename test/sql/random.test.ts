@@ -1,5 +1,5 @@
 import t from 'tap';
-import { engineNames, loadEngine } from '../../src/server/sql/engine-loader.ts';
+import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { RandomRound } from './random-round.ts';
 
 // biome-ignore lint/style/noProcessEnv: for longer runs by hand, and to repeat one seed

@@ -3,7 +3,7 @@ import type { Index, Term } from '../../src/base/ids.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { encodeFrames, encodePart, type Page, pageBytes } from '../../src/protocol/commands.ts';
 import type { Applied } from '../../src/raft/events.ts';
-import { SqlStateMachine } from '../../src/sql/state-machine.ts';
+import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 

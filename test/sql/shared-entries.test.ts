@@ -3,9 +3,9 @@ import type { Term } from '../../src/base/ids.ts';
 import { type Command, decodeCommand, pageBytes } from '../../src/protocol/commands.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { Proposer } from '../../src/raft/ports.ts';
-import { SqlStateMachine } from '../../src/sql/state-machine.ts';
-import type { Database } from '../../src/vfs/database.ts';
+import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import type { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { FakeConsensus } from '../support/fake-consensus.ts';
 

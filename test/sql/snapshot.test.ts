@@ -5,10 +5,10 @@ import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { bytesOfPart, type SharedPart } from '../../src/protocol/shared-part.ts';
-import { restoreDatabases } from '../../src/sql/snapshot-reader.ts';
-import { snapshotOf } from '../../src/sql/snapshot-writer.ts';
-import type { Database } from '../../src/vfs/database.ts';
+import { restoreDatabases } from '../../src/replica/snapshot-reader.ts';
+import { snapshotOf } from '../../src/replica/snapshot-writer.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import type { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { drive } from '../support/drive.ts';
 

@@ -1,12 +1,12 @@
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
+import { pageHash } from '../../src/cluster/catch-up/page-hash.ts';
+import { partsOf } from '../../src/cluster/catch-up/snapshot-parts.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { pageHashBytes, type SnapshotMessage } from '../../src/protocol/snapshot-messages.ts';
 import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';
-import { pageHash } from '../../src/server/snapshots/page-hash.ts';
-import { partsOf } from '../../src/server/snapshots/snapshot-parts.ts';
 import { checkpointBlockBytes } from '../../src/storage/checkpoint/format.ts';
-import { readWhole } from '../../src/storage/disk.ts';
+import { readWhole } from '../../src/storage/disk/disk.ts';
 import { type Disturbance, exchange } from '../server/snapshot-exchange.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, Server } from './quick-server.ts';

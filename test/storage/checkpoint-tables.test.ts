@@ -9,9 +9,9 @@ import {
   tablePages,
 } from '../../src/storage/checkpoint/format.ts';
 import type { Table } from '../../src/storage/checkpoint/generation.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
+import { readParts } from '../../src/storage/disk/read-parts.ts';
 import { StorageError } from '../../src/storage/errors.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
-import { readParts } from '../../src/storage/read-parts.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { metaAt } from './store-support.ts';
 

@@ -2,7 +2,7 @@ import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
 import type { DatabaseChange } from '../../src/storage/checkpoint/generation-writer.ts';
-import type { Disk, WritableFile } from '../../src/storage/disk.ts';
+import type { Disk, WritableFile } from '../../src/storage/disk/disk.ts';
 import { DiskFullError, StorageError } from '../../src/storage/errors.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { metaAt } from './store-support.ts';

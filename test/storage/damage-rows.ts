@@ -1,5 +1,5 @@
 import type { Index } from '../../src/base/ids.ts';
-import { closedSegmentName } from '../../src/storage/file-names.ts';
+import { closedSegmentName } from '../../src/storage/directory/file-names.ts';
 import {
   all,
   batchBytes,

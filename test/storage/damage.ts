@@ -1,7 +1,7 @@
 import type { Index, ServerId, Term } from '../../src/base/ids.ts';
-import { readWhole } from '../../src/storage/disk.ts';
-import { closedSegmentName } from '../../src/storage/file-names.ts';
-import { encodeMetadata } from '../../src/storage/metadata.ts';
+import { closedSegmentName } from '../../src/storage/directory/file-names.ts';
+import { encodeMetadata } from '../../src/storage/directory/metadata.ts';
+import { readWhole } from '../../src/storage/disk/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, content, entry, metaAt, storeOn, vote } from './store-support.ts';
 

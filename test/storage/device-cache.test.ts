@@ -1,7 +1,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { deviceNeedsFlush } from '../../src/storage/device-cache.ts';
+import { deviceNeedsFlush } from '../../src/storage/disk/device-cache.ts';
 
 /** Makes a directory like /sys/dev/block with the device 259:3: a link to a disk, or to a partition of a disk. */
 function fakeDevices(

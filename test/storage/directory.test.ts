@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import t from 'tap';
 import { UsageError } from '../../src/base/errors.ts';
 import type { ServerId } from '../../src/base/ids.ts';
-import { bootstrap, generatedServerId, isFresh } from '../../src/storage/bootstrap.ts';
-import { DataDirectory } from '../../src/storage/directory.ts';
-import { inspectDirectory } from '../../src/storage/inspect.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
+import { bootstrap, generatedServerId, isFresh } from '../../src/storage/directory/bootstrap.ts';
+import { DataDirectory } from '../../src/storage/directory/directory.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
+import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
 import { realDirectory } from '../conformance/disk.ts';
 import { append, entry, members, storeOn } from './store-support.ts';
 
@@ -77,7 +77,9 @@ t.test('a directory that C dqlite has locked cannot be opened', async (t) => {
 
 t.test('without the addon the lock works too, and ends when the process is killed', async (t) => {
   const path = await realDirectory(t);
-  const module = JSON.stringify(join(import.meta.dirname, '../../src/storage/directory.ts'));
+  const module = JSON.stringify(
+    join(import.meta.dirname, '../../src/storage/directory/directory.ts'),
+  );
   const script = `import { DataDirectory } from ${module};
     await DataDirectory.open(${JSON.stringify(path)});
     console.log('locked');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { run } from '../../src/cli/main.ts';
-import { checkDisk } from '../../src/storage/disk-check.ts';
+import { checkDisk } from '../../src/storage/disk/disk-check.ts';
 
 const directory = await mkdtemp(join(tmpdir(), 'dqlited-check-'));
 t.teardown(() => rm(directory, { recursive: true, force: true }));

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { loadNativeAddon } from '../../src/native/addon.ts';
-import { durableInSteps } from '../../src/storage/disk.ts';
+import { durableInSteps } from '../../src/storage/disk/disk.ts';
+import { NativeDisk } from '../../src/storage/disk/native-disk.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
-import { NativeDisk } from '../../src/storage/native-disk.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
 import { createLogConformance, diskConformance, realDirectory } from '../conformance/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 

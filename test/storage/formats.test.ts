@@ -4,22 +4,26 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { Index, ServerId, Term } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { generatedServerId } from '../../src/storage/bootstrap.ts';
-import { crc } from '../../src/storage/crc.ts';
-import { writeWhole } from '../../src/storage/disk.ts';
-import { StorageError } from '../../src/storage/errors.ts';
-import { closedSegmentName, parseFileName, snapshotName } from '../../src/storage/file-names.ts';
+import { generatedServerId } from '../../src/storage/directory/bootstrap.ts';
+import {
+  closedSegmentName,
+  parseFileName,
+  snapshotName,
+} from '../../src/storage/directory/file-names.ts';
 import {
   encodeMetadata,
   loadMetadata,
   noMetadata,
   storeMetadata,
-} from '../../src/storage/metadata.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
-import { encodeBatch, encodeSegment } from '../../src/storage/segment.ts';
-import { scanSegment } from '../../src/storage/segment-reader.ts';
-import { SnapshotReader } from '../../src/storage/snapshot-reader.ts';
-import { writeSnapshotData } from '../../src/storage/snapshot-writer.ts';
+} from '../../src/storage/directory/metadata.ts';
+import { crc } from '../../src/storage/disk/crc.ts';
+import { writeWhole } from '../../src/storage/disk/disk.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
+import { StorageError } from '../../src/storage/errors.ts';
+import { encodeBatch, encodeSegment } from '../../src/storage/log/segment.ts';
+import { scanSegment } from '../../src/storage/log/segment-reader.ts';
+import { SnapshotReader } from '../../src/storage/snapshot/snapshot-reader.ts';
+import { writeSnapshotData } from '../../src/storage/snapshot/snapshot-writer.ts';
 import { realDirectory } from '../conformance/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { collect, content, entry, pages } from './store-support.ts';

@@ -1,6 +1,6 @@
-import type { ReadableFile } from '../../src/storage/disk.ts';
-import { logReading } from '../../src/storage/log-access.ts';
-import type { LogAccess } from '../../src/vfs/log-file.ts';
+import type { ReadableFile } from '../../src/storage/disk/disk.ts';
+import { logReading } from '../../src/storage/log/log-access.ts';
+import type { LogAccess } from '../../src/vfs/backing/log-file.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 
 /** Reads the log on a disk in memory. */

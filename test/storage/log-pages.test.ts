@@ -4,8 +4,8 @@ import { encodePart, type Page, pageBytes } from '../../src/protocol/commands.ts
 import { decodePartHead, headBytesOf, mostPagesInLog } from '../../src/protocol/part-in-log.ts';
 import { Log } from '../../src/raft/log.ts';
 import type { Index } from '../../src/raft/types.ts';
-import { LogFile } from '../../src/vfs/log-file.ts';
-import { LogRuns } from '../../src/vfs/log-runs.ts';
+import { LogFile } from '../../src/vfs/backing/log-file.ts';
+import { LogRuns } from '../../src/vfs/backing/log-runs.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { logOn } from './log-on.ts';
 import { MemoryDisk } from './memory-disk.ts';

@@ -1,6 +1,6 @@
 import { basename, dirname } from 'node:path';
 import type { Random } from '../../src/base/random.ts';
-import type { Disk, LogFile, ReadableFile, WritableFile } from '../../src/storage/disk.ts';
+import type { Disk, LogFile, ReadableFile, WritableFile } from '../../src/storage/disk/disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 
 /** The device writes a sector completely or not at all. */

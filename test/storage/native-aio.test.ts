@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { loadNativeAddon } from '../../src/native/addon.ts';
-import { openDisk } from '../../src/storage/open-disk.ts';
+import { openDisk } from '../../src/storage/disk/open-disk.ts';
 
 const { addon, reason } = loadNativeAddon();
 const ringObstacle = addon === undefined ? reason : (addon.ioUringObstacle() ?? undefined);
@@ -95,7 +95,7 @@ t.test(
 );
 
 t.test('openDisk says why a back end is not available', async (t) => {
-  const place = JSON.stringify(join(import.meta.dirname, '../../src/storage/open-disk.ts'));
+  const place = JSON.stringify(join(import.meta.dirname, '../../src/storage/disk/open-disk.ts'));
   const script = `import { openDisk } from ${place};
     const { backend, reason } = openDisk();
     console.log(backend, reason);

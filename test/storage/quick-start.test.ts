@@ -1,7 +1,7 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
-import { readWhole } from '../../src/storage/disk.ts';
+import { readWhole } from '../../src/storage/disk/disk.ts';
 import { until } from '../support/until.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, page, Server, text, withCheckpoint } from './quick-server.ts';

@@ -2,10 +2,10 @@ import t from 'tap';
 import type { Index } from '../../src/base/ids.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import type { SnapshotMeta } from '../../src/raft/types.ts';
-import { readWhole } from '../../src/storage/disk.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
-import { scanSegment } from '../../src/storage/segment-reader.ts';
-import { batchBytesLimit } from '../../src/storage/segment-writer.ts';
+import { readWhole } from '../../src/storage/disk/disk.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
+import { scanSegment } from '../../src/storage/log/segment-reader.ts';
+import { batchBytesLimit } from '../../src/storage/log/segment-writer.ts';
 import { realDirectory } from '../conformance/disk.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import {

@@ -2,12 +2,12 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { Index } from '../../src/base/ids.ts';
-import { readWhole } from '../../src/storage/disk.ts';
+import { closedSegmentName } from '../../src/storage/directory/file-names.ts';
+import { readWhole } from '../../src/storage/disk/disk.ts';
 import { StorageError } from '../../src/storage/errors.ts';
-import { closedSegmentName } from '../../src/storage/file-names.ts';
-import { encodeSegment } from '../../src/storage/segment.ts';
-import { scanSegment } from '../../src/storage/segment-reader.ts';
-import { survey } from '../../src/storage/survey.ts';
+import { encodeSegment } from '../../src/storage/log/segment.ts';
+import { scanSegment } from '../../src/storage/log/segment-reader.ts';
+import { survey } from '../../src/storage/recovery/survey.ts';
 import {
   batchBytes,
   directory,

@@ -6,9 +6,9 @@ import { gunzipSync } from 'node:zlib';
 import t, { type Test } from 'tap';
 import type { Index } from '../../src/base/ids.ts';
 import type { Loaded } from '../../src/raft/ports.ts';
-import { inspectDirectory } from '../../src/storage/inspect.ts';
-import { NodeDisk } from '../../src/storage/node-disk.ts';
-import { scanSegment } from '../../src/storage/segment-reader.ts';
+import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
+import { scanSegment } from '../../src/storage/log/segment-reader.ts';
+import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
 import { realDirectory } from '../conformance/disk.ts';
 import { append, collect, entry, storeOn, vote } from './store-support.ts';
 

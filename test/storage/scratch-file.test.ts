@@ -1,6 +1,6 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import t from 'tap';
-import { NodeScratchFile } from '../../src/storage/scratch-file.ts';
+import { NodeScratchFile } from '../../src/storage/disk/scratch-file.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 

@@ -1,11 +1,11 @@
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { readWhole } from '../../src/storage/disk.ts';
-import { parseFileName } from '../../src/storage/file-names.ts';
+import { parseFileName } from '../../src/storage/directory/file-names.ts';
+import { readWhole } from '../../src/storage/disk/disk.ts';
 import type { Damage } from '../../src/storage/scrub/damage.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
-import { SnapshotReader } from '../../src/storage/snapshot-reader.ts';
+import { SnapshotReader } from '../../src/storage/snapshot/snapshot-reader.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { directory, Life, Server, text } from './quick-server.ts';
 

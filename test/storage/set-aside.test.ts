@@ -2,9 +2,9 @@ import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
-import { nodeClock } from '../../src/server/process/node-clock.ts';
-import { CommitNote, readCommitNote } from '../../src/storage/commit-note.ts';
-import { asideFolders, finishAside, markAside } from '../../src/storage/set-aside.ts';
+import { nodeClock } from '../../src/runtime/process/node-clock.ts';
+import { CommitNote, readCommitNote } from '../../src/storage/directory/commit-note.ts';
+import { asideFolders, finishAside, markAside } from '../../src/storage/directory/set-aside.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
 const segment = '0000000000000001-0000000000000042';

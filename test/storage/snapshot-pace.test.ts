@@ -3,7 +3,7 @@ import t from 'tap';
 import type { Clock } from '../../src/base/clock.ts';
 import type { Instant } from '../../src/base/ids.ts';
 import type { Entry } from '../../src/raft/types.ts';
-import { SnapshotPace } from '../../src/storage/snapshot-pace.ts';
+import { SnapshotPace } from '../../src/storage/snapshot/snapshot-pace.ts';
 
 const kibibyte = 1024;
 const content = randomBytes(4 * kibibyte * kibibyte + 5);

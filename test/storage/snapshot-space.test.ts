@@ -1,5 +1,5 @@
 import t from 'tap';
-import { leavingSpace } from '../../src/storage/snapshot-space.ts';
+import { leavingSpace } from '../../src/storage/snapshot/snapshot-space.ts';
 
 const MIB = 1024 ** 2;
 

@@ -4,9 +4,9 @@ import { nullLogger } from '../../src/base/logger.ts';
 import type { Random } from '../../src/base/random.ts';
 import type { Persist } from '../../src/raft/events.ts';
 import type { Configuration, Entry, SnapshotData, SnapshotMeta } from '../../src/raft/types.ts';
-import type { Disk } from '../../src/storage/disk.ts';
+import type { Disk } from '../../src/storage/disk/disk.ts';
 import { DiskRaftStore } from '../../src/storage/raft-store.ts';
-import { longestRestMs } from '../../src/storage/snapshot-pace.ts';
+import { longestRestMs } from '../../src/storage/snapshot/snapshot-pace.ts';
 import type { DiskRaftStoreOptions } from '../../src/storage/store-options.ts';
 
 /** A clock that advances by 1 ms at each reading. Short rests end in the next turn, other timers never run. */

@@ -6,7 +6,7 @@ import {
   createKey,
   publicKeyOf,
   signCertificate,
-} from '../../src/certificates/authority.ts';
+} from '../../src/security/certificates/authority.ts';
 
 /** The files of one program, and their contents. */
 export interface TestCertificate {

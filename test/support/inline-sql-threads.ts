@@ -4,7 +4,7 @@ import type { FromSqlThread, ToSqlThread } from '../../src/sql/thread/messages.t
 import { StatementRunner } from '../../src/sql/thread/statement-runner.ts';
 import type { CreateSqlThread } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore, type PageStoreLimits } from '../../src/vfs/page-store.ts';
-import { SharedPages } from '../../src/vfs/shared-pages.ts';
+import { SharedPages } from '../../src/vfs/pool/shared-pages.ts';
 
 function fails(): never {
   throw new Error('all pages are in memory');

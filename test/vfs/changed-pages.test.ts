@@ -1,8 +1,8 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { changedSlots } from '../../src/vfs/changed-pages.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { changedSlots } from '../../src/vfs/versions/changed-pages.ts';
 
 t.test('a copy that takes only changed pages stays equal to the database', (t) => {
   for (let seed = 1; seed <= 20; seed++) {

@@ -2,15 +2,15 @@ import { isDeepStrictEqual } from 'node:util';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { changedPages } from '../../src/vfs/changed-pages.ts';
-import type { Database } from '../../src/vfs/database.ts';
-import type { PageFile } from '../../src/vfs/filed-pages.ts';
-import { slotOf } from '../../src/vfs/page-map.ts';
+import type { PageFile } from '../../src/vfs/backing/filed-pages.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { publishFiled } from '../../src/vfs/publish-steps.ts';
-import { SharedPages } from '../../src/vfs/shared-pages.ts';
-import { slotsPerGroup } from '../../src/vfs/slot-table.ts';
-import type { Version } from '../../src/vfs/version.ts';
+import { SharedPages } from '../../src/vfs/pool/shared-pages.ts';
+import { slotsPerGroup } from '../../src/vfs/pool/slot-table.ts';
+import { changedPages } from '../../src/vfs/versions/changed-pages.ts';
+import type { Database } from '../../src/vfs/versions/database.ts';
+import { slotOf } from '../../src/vfs/versions/page-map.ts';
+import { publishFiled } from '../../src/vfs/versions/publish-steps.ts';
+import type { Version } from '../../src/vfs/versions/version.ts';
 
 /** Whole groups of slots, a group with pages that were never written, and a short one. */
 const pageCount = 4 * slotsPerGroup + 300;

@@ -4,10 +4,10 @@ import { Worker } from 'node:worker_threads';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import type { FiledPages, PageFile } from '../../src/vfs/filed-pages.ts';
-import { PageMemory } from '../../src/vfs/page-memory.ts';
+import type { FiledPages, PageFile } from '../../src/vfs/backing/filed-pages.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import type { PageChanges } from '../../src/vfs/shared-pages.ts';
+import { PageMemory } from '../../src/vfs/pool/page-memory.ts';
+import type { PageChanges } from '../../src/vfs/pool/shared-pages.ts';
 import type { ReaderData } from './shared-pages-worker.ts';
 
 interface Filed {

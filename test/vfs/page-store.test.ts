@@ -1,15 +1,15 @@
 import t from 'tap';
 import { assert } from '../../src/base/assert.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import type { Database } from '../../src/vfs/database.ts';
-import { MainFile } from '../../src/vfs/main-file.ts';
-import { PageMemory } from '../../src/vfs/page-memory.ts';
+import { MainFile } from '../../src/vfs/files/main-file.ts';
+import { lockLevel, resultCode } from '../../src/vfs/files/sqlite-codes.ts';
+import { TemporaryFile } from '../../src/vfs/files/temporary-file.ts';
+import { TemporarySpace } from '../../src/vfs/files/temporary-space.ts';
 import { claimedPageCount, emptyDatabasePage, presentToSqlite } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { lockLevel, resultCode } from '../../src/vfs/sqlite-codes.ts';
-import { TemporaryFile } from '../../src/vfs/temporary-file.ts';
-import { TemporarySpace } from '../../src/vfs/temporary-space.ts';
-import type { Version } from '../../src/vfs/version.ts';
+import { PageMemory } from '../../src/vfs/pool/page-memory.ts';
+import type { Database } from '../../src/vfs/versions/database.ts';
+import type { Version } from '../../src/vfs/versions/version.ts';
 
 t.test('pages come from slabs of 1 MiB and are recycled', (t) => {
   const slabs = new PageMemory();

@@ -1,7 +1,7 @@
 import { readSync } from 'node:fs';
 import { parentPort, workerData } from 'node:worker_threads';
 import { seededRandom } from '../../src/base/random.ts';
-import { type PageChanges, SharedPages } from '../../src/vfs/shared-pages.ts';
+import { type PageChanges, SharedPages } from '../../src/vfs/pool/shared-pages.ts';
 
 /** What the worker reads: the pages of `filedPages`. */
 export interface ReaderData {

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { Frames, framesPerSlab } from '../../src/vfs/frames.ts';
-import type { ScratchFile } from '../../src/vfs/scratch-file.ts';
-import { SlotTable } from '../../src/vfs/slot-table.ts';
-import { SpillWriter } from '../../src/vfs/spill-writer.ts';
+import type { ScratchFile } from '../../src/vfs/backing/scratch-file.ts';
+import { SpillWriter } from '../../src/vfs/backing/spill-writer.ts';
+import { Frames, framesPerSlab } from '../../src/vfs/pool/frames.ts';
+import { SlotTable } from '../../src/vfs/pool/slot-table.ts';
 
 /** A file that forgets everything. */
 const file: ScratchFile = {

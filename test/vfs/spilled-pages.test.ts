@@ -1,11 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { crc } from '../../src/storage/crc.ts';
-import { NodeScratchFile } from '../../src/storage/scratch-file.ts';
-import { LostPageError } from '../../src/vfs/filed-pages.ts';
+import { crc } from '../../src/storage/disk/crc.ts';
+import { NodeScratchFile } from '../../src/storage/disk/scratch-file.ts';
+import { LostPageError } from '../../src/vfs/backing/filed-pages.ts';
+import type { SpillFile } from '../../src/vfs/backing/spilled-pages.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import type { SpillFile } from '../../src/vfs/spilled-pages.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { NodeScratchFile } from '../../src/storage/scratch-file.ts';
-import { resultCode } from '../../src/vfs/sqlite-codes.ts';
-import { TemporaryFile } from '../../src/vfs/temporary-file.ts';
-import { chunkBytes, newUse, TemporarySpace } from '../../src/vfs/temporary-space.ts';
+import { NodeScratchFile } from '../../src/storage/disk/scratch-file.ts';
+import { resultCode } from '../../src/vfs/files/sqlite-codes.ts';
+import { TemporaryFile } from '../../src/vfs/files/temporary-file.ts';
+import { chunkBytes, newUse, TemporarySpace } from '../../src/vfs/files/temporary-space.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
 const seed = Number(process.argv[2] ?? 1);

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { chunkBytes, endUse, newUse, TemporarySpace } from '../../src/vfs/temporary-space.ts';
+import { chunkBytes, endUse, newUse, TemporarySpace } from '../../src/vfs/files/temporary-space.ts';
 
 t.test('the engines of all threads share one limit', (t) => {
   const first = newUse();

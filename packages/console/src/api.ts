@@ -1,4 +1,4 @@
-import type { Operations } from '../../../src/server/observe/operations.ts';
+import type { Operations } from '../../../src/operations/observe/operations.ts';
 
 /** A value as it arrives in JSON. Integers beyond 2^53 are texts. */
 export type Json<T> = T extends bigint

@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { ratesBetween } from '../../../src/server/observe/load-rates.ts';
+import { ratesBetween } from '../../../src/operations/observe/load-rates.ts';
 import { ask, type Load, type Moment, RequestFailed, type Status } from './api.ts';
 import { completed } from './follower-view.ts';
 

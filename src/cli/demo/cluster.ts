@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { Cluster } from '../../admin/cluster.ts';
 import { Failure } from '../../base/errors.ts';
-import type { Terminal } from '../terminal.ts';
+import type { Terminal } from '../output/terminal.ts';
 import { DemoServer } from './server.ts';
 
 type Environment = Terminal['environment'];

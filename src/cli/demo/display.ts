@@ -1,4 +1,4 @@
-import { hasStyle, type Terminal } from '../terminal.ts';
+import { hasStyle, type Terminal } from '../output/terminal.ts';
 import { lineOf, type ServerView, screenOf, type View } from './view.ts';
 
 /** Shows the demo: a picture that is drawn again and again, or a line a second where the output has no colours. */

@@ -2,7 +2,7 @@ import { Command, CommanderError } from 'commander';
 import { effectsOf } from '../../../packages/client/src/effects.ts';
 import { notExecuted } from '../../../packages/client/src/repeating.ts';
 import { UsageError } from '../../base/errors.ts';
-import { importTimeoutMs } from '../import.ts';
+import { importTimeoutMs } from '../commands/import.ts';
 import { importTable } from '../table-import/import-table.ts';
 import type { TableOptions } from '../table-import/table.ts';
 import { tableOptions } from '../table-import/table-options.ts';

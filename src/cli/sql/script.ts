@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { isExpected, UsageError } from '../../base/errors.ts';
-import { say } from '../terminal.ts';
+import { say } from '../output/terminal.ts';
 import { type Chunks, scriptBytes } from './script-encoding.ts';
 import { type ScriptItem, ScriptReader, type Statement } from './script-reader.ts';
 import { runShellCommand } from './shell-commands.ts';

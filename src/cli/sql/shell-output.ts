@@ -7,7 +7,7 @@ import {
   type RowTarget,
   rowPrinter,
 } from '../../formats/row-printers.ts';
-import { print, rowsTo, type Terminal } from '../terminal.ts';
+import { print, rowsTo, type Terminal } from '../output/terminal.ts';
 import { isLineMode, type LineMode, linePrinter } from './line-modes.ts';
 
 export type Mode = RowFormat | LineMode;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface, type Interface } from 'node:readline';
 import { escaped } from '../../base/terminal-text.ts';
 import { explain } from '../failure.ts';
-import { say, type Terminal } from '../terminal.ts';
+import { say, type Terminal } from '../output/terminal.ts';
 import { Script } from './script.ts';
 import { ScriptReader } from './script-reader.ts';
 import type { ShellSession } from './shell-session.ts';

@@ -1,4 +1,4 @@
-import type { Replica } from '../../sql/replica.ts';
+import type { Replica } from '../../replica/replica.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { ReadProof } from './read-proof.ts';
 

@@ -1,6 +1,6 @@
 import type { Index } from '../../base/ids.ts';
-import type { Replica } from '../../sql/replica.ts';
-import type { SqlStateMachine } from '../../sql/state-machine.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { Freshness } from '../ports/freshness.ts';
 import type { FollowerReads } from './follower-reads.ts';

@@ -1,7 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
 import { isBlankFrom } from '../../sql/statement-text.ts';
-import type { Database } from '../../vfs/database.ts';
+import type { Database } from '../../vfs/versions/database.ts';
 import { StatementCache, type StatementCaches } from '../statements/statement-cache.ts';
 import { isPlainRead, mayBePlainRead, ReadConnection, type ReadUser } from './read-connection.ts';
 

@@ -2,7 +2,7 @@ import { DqliteError, type ErrorName } from '../../base/errors.ts';
 import type { ConnectionState, InParts } from '../../sql/engine.ts';
 import type { BoundText, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
-import type { Version } from '../../vfs/version.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';

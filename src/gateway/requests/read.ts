@@ -4,7 +4,7 @@ import { RowWriter } from '../../protocol/row-writer.ts';
 import type { Statement } from '../../sql/engine.ts';
 import { MustMove } from '../../sql/remote-statement.ts';
 import type { BoundText } from '../../sql/thread/messages.ts';
-import type { Version } from '../../vfs/version.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import { mayBePlainRead, type ReadConnection } from '../reads/read-connection.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';

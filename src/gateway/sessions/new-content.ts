@@ -1,9 +1,9 @@
 import { DqliteError, WireError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
-import type { Database } from '../../vfs/database.ts';
-import { DraftSpiller } from '../../vfs/draft-spiller.ts';
+import { DraftSpiller } from '../../vfs/backing/draft-spiller.ts';
 import { isPageOne, replacePageOne } from '../../vfs/page-one.ts';
+import type { Database } from '../../vfs/versions/database.ts';
 
 /**
  * The pages of an SQLite file that a client sends, until all of them are here. Then they become the content of its database. They lie

@@ -1,7 +1,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
-import type { Replica } from '../../sql/replica.ts';
-import type { SqlStateMachine } from '../../sql/state-machine.ts';
+import type { Replica } from '../../replica/replica.ts';
+import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import type { AuditEvent, Identity, Login } from '../ports/access.ts';
 import type { ClusterView } from '../ports/cluster-view.ts';

@@ -15,8 +15,8 @@ import { isDeterministic } from '../../sql/sqlite-failures.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
 import type { BoundText, FromSqlThread, Preconditions } from '../../sql/thread/messages.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from '../../sql/thread/sql-threads.ts';
-import type { Database } from '../../vfs/database.ts';
-import type { Version } from '../../vfs/version.ts';
+import type { Database } from '../../vfs/versions/database.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import type { RunningTime } from '../statements/running-time.ts';
 import { TransactionLog } from '../statements/transaction-log.ts';
 

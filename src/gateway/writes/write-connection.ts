@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
-import type { Database } from '../../vfs/database.ts';
+import type { Database } from '../../vfs/versions/database.ts';
 import { cacheKey, StatementCache, type StatementCaches } from '../statements/statement-cache.ts';
 
 /** The session whose statement the write connection runs. */

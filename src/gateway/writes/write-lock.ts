@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { Replica } from '../../sql/replica.ts';
+import type { Replica } from '../../replica/replica.ts';
 import type { Wait, Waiter } from '../../sql/waiter.ts';
 import { TimedWait } from '../waiting/waits.ts';
 

@@ -1,5 +1,5 @@
-import { resultCode } from '../../vfs/sqlite-codes.ts';
-import type { Vfs } from '../../vfs/vfs.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
+import type { Vfs } from '../../vfs/files/vfs.ts';
 import { authorize } from '../authorizer.ts';
 import type { EngineHost } from './host.ts';
 import type { PlaceholderModule } from './placeholder-module.ts';

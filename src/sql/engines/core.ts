@@ -1,12 +1,12 @@
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { RowShape } from '../../protocol/row-writer.ts';
-import { cStringLength } from '../../vfs/linear-memory.ts';
-import type { MainFile } from '../../vfs/main-file.ts';
-import type { PagedDatabase } from '../../vfs/paged-database.ts';
-import { batchAtomic, openFlag, resultCode } from '../../vfs/sqlite-codes.ts';
-import { chunkBytes, TemporarySpace } from '../../vfs/temporary-space.ts';
-import { Vfs } from '../../vfs/vfs.ts';
+import { cStringLength } from '../../vfs/files/linear-memory.ts';
+import type { MainFile } from '../../vfs/files/main-file.ts';
+import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
+import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.ts';
+import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
+import { Vfs } from '../../vfs/files/vfs.ts';
 import { SqliteConnection } from '../connection.ts';
 import { EngineBroken } from '../engine.ts';
 import type { SqliteBuild } from './build.ts';

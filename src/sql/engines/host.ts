@@ -1,4 +1,4 @@
-import type { ScratchFile } from '../../vfs/scratch-file.ts';
+import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 
 /** The time, the random numbers and the hashes for SQL functions. */
 export interface EngineHost {

@@ -1,4 +1,4 @@
-import type { SharedUse } from '../../vfs/temporary-space.ts';
+import type { SharedUse } from '../../vfs/files/temporary-space.ts';
 
 /** Limits for SQL statements, mostly for their memory. */
 export interface EngineLimits {

@@ -1,4 +1,4 @@
-import { resultCode } from '../../vfs/sqlite-codes.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 
 /** `sqlite3_module` in its first version: https://www.sqlite.org/c3ref/module.html */

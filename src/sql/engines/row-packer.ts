@@ -1,6 +1,6 @@
 import { type RowShape, storageClass } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
-import { resultCode } from '../../vfs/sqlite-codes.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 import { instantiate } from './small-modules.ts';
 import { valueFlag } from './value-layout.ts';

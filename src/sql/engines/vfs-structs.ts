@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { resultCode } from '../../vfs/sqlite-codes.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 
 // Structures of SQLite's C interface, as 32-bit words: https://www.sqlite.org/c3ref/vfs.html and io_methods.html.

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { latin1At } from '../../vfs/linear-memory.ts';
+import { latin1At } from '../../vfs/files/linear-memory.ts';
 import { apiNames, type SqliteApi, type SqliteBuild } from './build.ts';
 import type { EngineHost } from './host.ts';
 import { StackGuard } from './stack-guard.ts';

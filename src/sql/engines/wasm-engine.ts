@@ -1,4 +1,4 @@
-import type { PagedDatabase } from '../../vfs/paged-database.ts';
+import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import type { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, Engine } from '../engine.ts';
 import { AddedFunctions } from '../functions/added-functions.ts';

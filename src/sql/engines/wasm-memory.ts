@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import type { LinearMemory } from '../../vfs/linear-memory.ts';
-import type { TemporarySpace } from '../../vfs/temporary-space.ts';
+import type { LinearMemory } from '../../vfs/files/linear-memory.ts';
+import type { TemporarySpace } from '../../vfs/files/temporary-space.ts';
 
 const pageBytes = 65_536;
 

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.ts';
-import { resultCode } from '../../vfs/sqlite-codes.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteConnection } from '../connection.ts';
 import type { ExtensionApi } from '../engines/build.ts';
 import type { SqliteCore } from '../engines/core.ts';

@@ -1,6 +1,6 @@
 import { RE2JS, RE2JSException } from 're2js';
 import { DqliteError } from '../../base/errors.ts';
-import { resultCode } from '../../vfs/sqlite-codes.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import { sqlError } from '../own-sql.ts';
 import type { Calls, ScalarFunction } from './call.ts';
 

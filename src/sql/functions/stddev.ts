@@ -1,4 +1,4 @@
-import { resultCode } from '../../vfs/sqlite-codes.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { Arguments, Calls } from './call.ts';
 
 /** Three floats in memory that SQLite keeps for each group: the count, the mean, and the sum of squared deviations. */

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { resultCode } from '../../vfs/sqlite-codes.ts';
+import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteConnection } from '../connection.ts';
 import type { SqlValue } from '../own-sql.ts';
 import { Arguments, type Calls } from './call.ts';

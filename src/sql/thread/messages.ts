@@ -2,8 +2,8 @@ import { DqliteError, type ErrorName } from '../../base/errors.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import type { SeenRows } from '../../protocol/row-digest.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
-import type { SharedVersion, WrittenPages } from '../../vfs/database-view.ts';
-import type { PageChanges } from '../../vfs/shared-pages.ts';
+import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
+import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-view.ts';
 import type {
   Circumstances,
   ConnectionState,

@@ -1,8 +1,8 @@
 import type { Timer } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
+import type { Spill } from '../../vfs/backing/spilled-pages.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
-import type { PageChanges } from '../../vfs/shared-pages.ts';
-import type { Spill } from '../../vfs/spilled-pages.ts';
+import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { LongStatement } from './sql-threads.ts';
 import type { ThreadJob } from './thread-job.ts';
 import type { SqlThread } from './thread-pool.ts';

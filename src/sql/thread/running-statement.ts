@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { RowWriter } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
-import type { DatabaseView } from '../../vfs/database-view.ts';
+import type { DatabaseView } from '../../vfs/versions/database-view.ts';
 import type { Connection, Statement } from '../engine.ts';
 import type { StatementDetails } from '../remote-statement.ts';
 import type { FromSqlThread, Job } from './messages.ts';

@@ -1,7 +1,7 @@
 import type { ErrorName } from '../../base/errors.ts';
 import type { Instant } from '../../base/ids.ts';
-import type { Database } from '../../vfs/database.ts';
-import type { Version } from '../../vfs/version.ts';
+import type { Database } from '../../vfs/versions/database.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import type { Wait, Waiter } from '../waiter.ts';
 import type { Text } from './known-texts.ts';
 import type { FromSqlThread, Job } from './messages.ts';

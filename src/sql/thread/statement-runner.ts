@@ -1,10 +1,10 @@
 import { DqliteError } from '../../base/errors.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
-import { DatabaseView } from '../../vfs/database-view.ts';
+import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
-import type { ScratchFile } from '../../vfs/scratch-file.ts';
-import type { SharedPages } from '../../vfs/shared-pages.ts';
+import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
+import { DatabaseView } from '../../vfs/versions/database-view.ts';
 import type { Connection, Counts, Engine, InParts, Statement } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';

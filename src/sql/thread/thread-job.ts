@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { ErrorName } from '../../base/errors.ts';
 import type { Instant } from '../../base/ids.ts';
-import type { Version } from '../../vfs/version.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import { PendingWait, type Wait, type Waiter } from '../waiter.ts';
 import type { FromSqlThread } from './messages.ts';
 import type { LongStatement, ThreadStatement } from './sql-threads.ts';

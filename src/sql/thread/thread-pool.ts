@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ErrorName } from '../../base/errors.ts';
-import type { Database } from '../../vfs/database.ts';
+import type { Spill } from '../../vfs/backing/spilled-pages.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
-import type { Spill } from '../../vfs/spilled-pages.ts';
+import type { Database } from '../../vfs/versions/database.ts';
 import { KnownTexts, type Text } from './known-texts.ts';
 import { type FromSqlThread, failure, type ToSqlThread } from './messages.ts';
 import { PooledThread } from './pooled-thread.ts';

@@ -1,6 +1,6 @@
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { crc } from '../crc.ts';
-import type { Disk } from '../disk.ts';
+import { crc } from '../disk/crc.ts';
+import type { Disk } from '../disk/disk.ts';
 import { Blocks } from './blocks.ts';
 import { rootBlocks } from './format.ts';
 import { GenerationReader } from './generation-reader.ts';

@@ -1,14 +1,14 @@
 import { assert } from '../../base/assert.ts';
 import { system } from '../../native/system.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { crc } from '../crc.ts';
+import { crc } from '../disk/crc.ts';
 import {
   createDurably,
   type Disk,
   durableInSteps,
   type ReadableFile,
   type WritableFile,
-} from '../disk.ts';
+} from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 import type { StoredPage } from '../scrub/damage.ts';
 import { Blocks } from './blocks.ts';

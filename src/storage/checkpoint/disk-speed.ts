@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import type { ReadableFile } from '../disk.ts';
+import type { ReadableFile } from '../disk/disk.ts';
 
 /** Reads of a page that take longer say that the disk is busy, or that the operating system does not have the page in its memory. */
 const slowMs = { now: 0.5, later: 5 } as const;

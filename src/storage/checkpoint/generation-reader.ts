@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.ts';
 import type { Page } from '../../protocol/commands.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import type { ReadableFile } from '../disk.ts';
+import type { ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
-import { rejoin } from '../findings.ts';
+import { rejoin } from '../recovery/findings.ts';
 import { checkpointBlockBytes, tablePages } from './format.ts';
 import { type Generation, placeOf, type StoredDatabase } from './generation.ts';
 

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import type { WritableFile } from '../disk.ts';
+import type { WritableFile } from '../disk/disk.ts';
 import type { Blocks } from './blocks.ts';
 import {
   checkpointBlockBytes,

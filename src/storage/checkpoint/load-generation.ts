@@ -1,9 +1,9 @@
 import { WireError } from '../../base/errors.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import type { ReadableFile } from '../disk.ts';
+import type { ReadableFile } from '../disk/disk.ts';
+import { readParts } from '../disk/read-parts.ts';
 import { StorageError } from '../errors.ts';
-import { rejoin } from '../findings.ts';
-import { readParts } from '../read-parts.ts';
+import { rejoin } from '../recovery/findings.ts';
 import type { Blocks } from './blocks.ts';
 import {
   checkpointBlockBytes,

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { crc } from '../crc.ts';
-import type { Disk, ReadableFile } from '../disk.ts';
-import { checkpointName } from '../file-names.ts';
+import { checkpointName } from '../directory/file-names.ts';
+import { crc } from '../disk/crc.ts';
+import type { Disk, ReadableFile } from '../disk/disk.ts';
 import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 
 /** A checkpoint from which a running server reads pages: see vfs/filed-pages.ts. */

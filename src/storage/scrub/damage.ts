@@ -1,5 +1,5 @@
-import type { SnapshotId } from '../file-names.ts';
-import type { ClosedSegment } from '../segment-files.ts';
+import type { SnapshotId } from '../directory/file-names.ts';
+import type { ClosedSegment } from '../log/segment-files.ts';
 
 /** A page in a checkpoint. Whoever finds a page with this checksum has the right one. */
 export interface StoredPage {

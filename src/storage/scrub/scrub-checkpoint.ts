@@ -7,8 +7,8 @@ import {
   type StoredDatabase,
 } from '../checkpoint/generation.ts';
 import { isWholeRoot, loadGeneration } from '../checkpoint/load-generation.ts';
-import { crc } from '../crc.ts';
-import type { Disk, ReadableFile } from '../disk.ts';
+import { crc } from '../disk/crc.ts';
+import type { Disk, ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import type { Damage, StoredPage } from './damage.ts';
 

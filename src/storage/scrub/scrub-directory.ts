@@ -1,14 +1,14 @@
 import { join } from 'node:path';
-import type { Disk } from '../disk.ts';
 import {
   checkpointName,
   closedSegmentName,
   parseFileName,
   type SnapshotId,
-} from '../file-names.ts';
-import type { ClosedSegment } from '../segment-files.ts';
-import { scanSegment } from '../segment-reader.ts';
-import { examineSnapshot } from '../survey-snapshots.ts';
+} from '../directory/file-names.ts';
+import type { Disk } from '../disk/disk.ts';
+import type { ClosedSegment } from '../log/segment-files.ts';
+import { scanSegment } from '../log/segment-reader.ts';
+import { examineSnapshot } from '../recovery/survey-snapshots.ts';
 import type { Damage } from './damage.ts';
 import { CheckpointScrub } from './scrub-checkpoint.ts';
 

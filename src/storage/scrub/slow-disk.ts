@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
-import { blockBytes, type ReadableFile } from '../disk.ts';
-import { NodeDisk } from '../node-disk.ts';
+import { blockBytes, type ReadableFile } from '../disk/disk.ts';
+import { NodeDisk } from '../disk/node-disk.ts';
 
 /** Read at once: 1 MiB. */
 const pieceBytes = 1024 * 1024;

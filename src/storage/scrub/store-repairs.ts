@@ -1,7 +1,7 @@
 import { unreachable } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
 import type { CheckpointKeeper } from '../checkpoint/checkpoint-keeper.ts';
-import type { SnapshotFiles } from '../snapshot-files.ts';
+import type { SnapshotFiles } from '../snapshot/snapshot-files.ts';
 import type { Damage, Repaired, StoredPage } from './damage.ts';
 
 type RepairedCheckpoint = Pick<CheckpointKeeper, 'pageWith' | 'repairPage' | 'repairTables'>;

@@ -1,0 +1,127 @@
+import type { Command } from 'commander';
+import { findArchives } from '../../archive/find-archive.ts';
+import { holderOf } from '../../archive/holder.ts';
+import { numberOf, textOf } from '../../archive/names.ts';
+import { periodsOf } from '../../archive/periods.ts';
+import { extentOf } from '../../archive/restore-plan.ts';
+import { timelineCauses } from '../../archive/timeline.ts';
+import { UsageError } from '../../base/errors.ts';
+import { toJson } from '../../base/json.ts';
+import type { Verification } from '../../operations/offline/verification.ts';
+import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
+import { textTable } from '../output/table.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { withJson } from '../shared-options.ts';
+
+interface VerifyOptions extends ArchiveOptions {
+  readonly all?: boolean;
+  readonly timeline?: number;
+}
+
+/** Adds `dqlited backup list` and `dqlited backup verify`. */
+export function addBackupCommands(program: Command, terminal: Terminal): void {
+  const backup = program.command('backup').description('look at the archive of a cluster');
+  const list = backup
+    .command('list')
+    .description('list the times of which every moment can be restored')
+    .addHelpText('after', '\nExample:\n  dqlited backup list --from s3://bucket/path');
+  withJson(withArchive(list)).action((options: ArchiveOptions & { readonly json?: boolean }) =>
+    printPeriods(options, terminal),
+  );
+  const verify = backup
+    .command('verify')
+    .description('restore from the archive into a temporary directory, and compare')
+    .option('--all', 'check every timeline and every snapshot, not only the newest ones')
+    .addOption(timelineOption('the newest'))
+    .addHelpText(
+      'after',
+      `
+Restores the newest state, compares it with digests that a server took of its databases, and runs SQLite's integrity
+check. It also compares the newest snapshot with the log that leads to it. TMPDIR names the directory for the databases.
+
+Example:
+  dqlited backup verify --from s3://bucket/path`,
+    );
+  withArchive(verify).action(async (options: VerifyOptions) => {
+    const { verifyArchive } = await import('../../operations/offline/verification.ts');
+    const { findDamage } = await import('../sqlite-file/find-damage.ts');
+    const { all = false, cluster, timeline } = options;
+    const place = placeOf(options, terminal);
+    for await (const found of verifyArchive({ place, cluster, timeline, all, findDamage })) {
+      for (const line of verificationLines(found)) say(terminal, line);
+    }
+  });
+}
+
+async function printPeriods(
+  options: ArchiveOptions & { readonly json?: boolean },
+  terminal: Terminal,
+): Promise<void> {
+  const archives = (await findArchives(placeOf(options, terminal))).filter(
+    ({ cluster }) => options.cluster === undefined || cluster === options.cluster,
+  );
+  if (archives.length === 0) throw new UsageError(`there is no archive in ${options.from}`);
+  const rows = [];
+  const remarks = [];
+  for (const archive of archives) {
+    const holder = await holderOf(archive);
+    const timelines = await archive.timelines();
+    for (const one of timelines) {
+      const [timeline, start] = [numberOf(one.name), await one.start()];
+      const { completeMs } = await extentOf(one, timelines, holder);
+      for (const { fromMs, snapshots, untilMs } of await periodsOf(one, completeMs)) {
+        const [from, until] = [textOf(fromMs), textOf(untilMs)];
+        rows.push({
+          cluster: archive.cluster,
+          from,
+          until,
+          snapshots,
+          timeline,
+          cause: start?.cause ?? 'first',
+        });
+      }
+      if (start !== undefined && start.cause !== 'first') {
+        remarks.push(
+          `timeline ${timeline} began at ${textOf(start.beganMs)}: ${timelineCauses[start.cause]}`,
+        );
+      }
+      for (const { fromMs, toMs } of await one.jumps()) {
+        remarks.push(
+          `in timeline ${timeline} the clock jumped from ${textOf(fromMs)} to ${textOf(toMs)}`,
+        );
+      }
+    }
+  }
+  if (options.json) {
+    await print(terminal, `${toJson(rows)}\n`);
+    return;
+  }
+  const cells = rows.map(({ cluster, from, snapshots, timeline, until }) => [
+    cluster,
+    from,
+    until,
+    String(snapshots),
+    String(timeline),
+  ]);
+  await print(terminal, textTable(['CLUSTER', 'FROM', 'UNTIL', 'SNAPSHOTS', 'TIMELINE'], cells));
+  for (const remark of remarks) say(terminal, remark);
+}
+
+function verificationLines(found: Verification): string[] {
+  const { alone, compared, comparedMs, databases, timeline, timeMs } = found;
+  const names = databases.map(({ name, pages }) => `${name} (${pages} pages)`).join(', ');
+  const newest = timeMs === undefined ? '' : ` of ${textOf(timeMs)}`;
+  return [
+    `the newest state${newest} in timeline ${timeline} can be restored: ${names || 'no databases'}`,
+    "the databases pass SQLite's integrity check",
+    comparedMs === undefined
+      ? 'no server has taken digests of its databases since the newest snapshot'
+      : `the pages are those that a server had at ${textOf(comparedMs)}`,
+    ...(compared > 0 ? [`${count(compared)} the same as the log that leads to it`] : []),
+    ...(alone > 0 ? [`${count(alone)} not compared, because no log leads to it`] : []),
+  ];
+}
+
+function count(snapshots: number): string {
+  return snapshots === 1 ? '1 snapshot is' : `${snapshots} snapshots are`;
+}

@@ -1,0 +1,252 @@
+import { statSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { join } from 'node:path';
+import { type Command, InvalidArgumentError } from 'commander';
+import { parseAddress } from '../../base/address.ts';
+import { UsageError } from '../../base/errors.ts';
+import { toJson } from '../../base/json.ts';
+import { wildcardHosts } from '../../operations/settings/setting-kinds.ts';
+import type { CertificateDescription } from '../../security/certificates/description.ts';
+import {
+  clientNamed,
+  isHostName,
+  SERVER_NAME,
+  serverOn,
+} from '../../security/certificates/holder.ts';
+import type { RotationStep } from '../../security/certificates/rotation.ts';
+import { fieldList } from '../output/table.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { parsePath, withJson } from '../shared-options.ts';
+
+interface FolderOptions {
+  readonly dir: string;
+}
+
+interface RenewOptions extends FolderOptions {
+  readonly join?: string;
+}
+
+/** The common name of the operator. */
+const operatorName = 'ops';
+
+/** The folder that `dqlited cert init` makes, unless --dir names another. */
+export const defaultFolder = 'dqlited-certs';
+const DAY_MS = 86_400_000;
+
+/** How users write a server that gets a certificate. */
+export const hostForm =
+  'a host name or an IP address, or several names of one server with commas between';
+
+/** Adds `dqlited cert ...`: makes certificates for TLS, for those who have no certificate authority of their own. */
+export function addCertCommands(program: Command, terminal: Terminal): void {
+  const cert = program.command('cert').description('make and show certificates for TLS');
+  addInit(cert, terminal);
+  addIssue(cert, terminal);
+  addRenew(cert, terminal);
+  addRotate(cert, terminal);
+  addShow(cert, terminal);
+}
+
+function withFolder(command: Command): Command {
+  return command.option(
+    '--dir <DIR>',
+    'the folder with the CA and its certificates',
+    parsePath,
+    defaultFolder,
+  );
+}
+
+function addInit(cert: Command, terminal: Terminal): void {
+  withFolder(cert.command('init'))
+    .description('make a CA, a certificate for each server, and one for you')
+    .argument('<host...>', `the servers, each as ${hostForm}`, addServer)
+    .addHelpText(
+      'after',
+      '\nExample:\n  dqlited cert init 10.0.0.1 10.0.0.2 db3.example.com,10.0.0.3',
+    )
+    .action(async (servers: readonly (readonly string[])[], { dir }: FolderOptions) => {
+      const { AUTHORITY_KEY, createFolder, issue } = await import(
+        '../../security/certificates/folder.ts'
+      );
+      const authority = await createFolder(dir);
+      // Servers on the same host, with different ports, share a certificate.
+      const different = [...new Map(servers.map((hosts) => [hosts[0] ?? '', hosts]))];
+      const made: { host: string; directory: string }[] = [];
+      for (const [host, hosts] of different) {
+        made.push({ host, directory: await issue(dir, authority, serverOn(hosts)) });
+      }
+      const own = await issue(dir, authority, clientNamed(operatorName));
+      for (const directory of [...made.map((server) => server.directory), own]) {
+        await print(terminal, `${directory}\n`);
+      }
+      for (const line of nextSteps(made, own)) say(terminal, line);
+      say(terminal, `Keep ${join(dir, AUTHORITY_KEY)} secret: its owner can make certificates.`);
+    });
+}
+
+/** Complete commands, which found a cluster of the servers. */
+function nextSteps(
+  servers: readonly { readonly host: string; readonly directory: string }[],
+  own: string,
+): string[] {
+  const addressOf = ({ host }: { readonly host: string }): string =>
+    `${isIP(host) === 6 ? `[${host}]` : host}:9001`;
+  const all = servers.map(addressOf).join(',');
+  return [
+    'Copy each directory to its server, and start the servers:',
+    ...servers.map((server) => {
+      const own = `--address ${addressOf(server)} --tls-dir ${server.directory}`;
+      return `  dqlited start ${own} --cluster ${all}`;
+    }),
+    'Your own certificate may do everything:',
+    `  dqlited sql --servers ${all} --tls-dir ${own} app "SELECT 1"`,
+  ];
+}
+
+function addIssue(cert: Command, terminal: Terminal): void {
+  withFolder(cert.command('issue'))
+    .description('make a certificate for a user or a program, or for one more server')
+    .argument('<name>', `the name of the user; with --server: ${hostForm}`)
+    .option('--server', 'make the certificate of a server')
+    .action(async (name: string, { dir, server }: FolderOptions & { server?: boolean }) => {
+      const { issue, readAuthority } = await import('../../security/certificates/folder.ts');
+      const holder = server ? serverOn(parseHosts(name)) : clientNamed(parseName(name));
+      await print(terminal, `${await issue(dir, await readAuthority(dir), holder)}\n`);
+    });
+}
+
+function addRenew(cert: Command, terminal: Terminal): void {
+  withFolder(cert.command('renew'))
+    .description('make certificates valid for longer; keys and names stay')
+    .argument('[directory...]', 'the directories of the certificates (default: all in --dir)')
+    .option('--join <TOKEN>', 'on a machine without the CA: a token of `dqlited cluster invite`')
+    .action(async (given: readonly string[], { dir, join: token }: RenewOptions) => {
+      const { directoriesOf, readAuthority } = await import(
+        '../../security/certificates/folder.ts'
+      );
+      const { renew, renewByToken } = await import('../../security/certificates/renew.ts');
+      const tell = ({ validUntil }: CertificateDescription, directory: string) =>
+        print(terminal, `${directory} is valid until ${dateOf(validUntil)}\n`);
+      if (token !== undefined) {
+        const [directory, ...others] = given;
+        if (directory === undefined || others.length > 0) {
+          throw new UsageError('a token renews one certificate: name its directory');
+        }
+        return tell(await renewByToken(token, directory), directory);
+      }
+      const authority = await readAuthority(dir);
+      for (const directory of given.length > 0 ? given : await directoriesOf(dir)) {
+        await tell(await renew(authority, directory), directory);
+      }
+      say(terminal, 'Copy each tls.crt and ca.crt to its server or user. The keys are the same.');
+    });
+}
+
+/** What the operator has to do after each step. */
+const rotationSteps: { readonly [step in RotationStep]: string } = {
+  introduced: `Step 1 of 3: there is a new CA, and the old one still signs.
+Copy each tls.crt and ca.crt to its server or user. When all have them, run this command again.`,
+  'in use': `Step 2 of 3: the new CA signs, and everybody still trusts the old one.
+Copy each tls.crt and ca.crt to its server or user. When all have them, run this command again.`,
+  alone: `Step 3 of 3: the old CA is not trusted any more.
+Copy each tls.crt and ca.crt to its server or user, and you are done.`,
+};
+
+function addRotate(cert: Command, terminal: Terminal): void {
+  withFolder(cert.command('rotate'))
+    .description('change the CA for a new one, in three steps, while all servers run')
+    .action(async ({ dir }: FolderOptions) => {
+      const { rotateAuthority } = await import('../../security/certificates/rotation.ts');
+      say(terminal, rotationSteps[await rotateAuthority(dir)]);
+    });
+}
+
+function addShow(cert: Command, terminal: Terminal): void {
+  withJson(withFolder(cert.command('show')))
+    .description('show who certificates are for, until when they are valid, and who signed them')
+    .argument('[path...]', 'files, or directories with tls.crt (default: all in --dir)')
+    .action(async (given: readonly string[], { dir, json }: FolderOptions & { json?: boolean }) => {
+      const { fileNames } = await import('../../security/certificates/files.ts');
+      const { directoriesOf, readAuthority, readCertificates } = await import(
+        '../../security/certificates/folder.ts'
+      );
+      if (given.length === 0) await readAuthority(dir);
+      const paths =
+        given.length > 0 ? given : [join(dir, fileNames.authority), ...(await directoriesOf(dir))];
+      const shown = await Promise.all(
+        paths.map(async (path) => {
+          const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+          const file = isDirectory ? join(path, fileNames.certificate) : path;
+          const certificates = await readCertificates(file);
+          // Behind the certificate of a server or a client are those of its CAs.
+          const isOwn = certificates[0]?.isAuthority === false;
+          return (isOwn ? certificates.slice(0, 1) : certificates).map((one) => ({ file, ...one }));
+        }),
+      );
+      const text = json ? certificatesJson(shown.flat()) : shown.flat().map(textOf).join('\n');
+      await print(terminal, text);
+    });
+}
+
+type Shown = CertificateDescription & { readonly file: string };
+
+function textOf({
+  file,
+  fingerprint,
+  hosts,
+  isAuthority,
+  issuer,
+  name,
+  validUntil,
+}: Shown): string {
+  const days = Math.floor((validUntil.getTime() - Date.now()) / DAY_MS);
+  const left = days < 0 ? 'expired' : `${days} days left`;
+  return fieldList([
+    ['file', file],
+    ['name', name],
+    ['hosts', hosts.join(', ') || undefined],
+    ['valid until', `${dateOf(validUntil)} (${left})`],
+    ['signed by', isAuthority && issuer === name ? undefined : issuer],
+    ['SHA-256', fingerprint],
+  ]);
+}
+
+function certificatesJson(certificates: readonly Shown[]): string {
+  const list = certificates.map(({ publicKey: _, validUntil, ...rest }) => ({
+    ...rest,
+    validUntil: validUntil.toISOString(),
+  }));
+  return `${toJson(list)}\n`;
+}
+
+function dateOf(date: Date): string {
+  return date.toISOString().slice(0, 10);
+}
+
+/** Names become directories and entries of the access file. */
+function parseName(text: string): string {
+  if (text === SERVER_NAME) {
+    throw new UsageError(
+      `servers have the name "${text}": make a certificate for one with --server HOST`,
+    );
+  }
+  if (/^\w[\w.@-]{0,63}$/.test(text)) return text;
+  throw new UsageError(
+    `a name has at most 64 letters, digits and signs of "_.@-", not "${text}"; for a server use --server HOST`,
+  );
+}
+
+/** Parses one of several servers on a command line. */
+export function addServer(text: string, before: readonly (readonly string[])[] = []) {
+  return [...before, parseHosts(text)];
+}
+
+/** Accepts whole addresses, too, and ignores the port. */
+function parseHosts(text: string): readonly string[] {
+  return text.split(',').map((part) => {
+    const endpoint = isIP(part) === 0 ? parseAddress(part) : { host: part };
+    const host = endpoint !== undefined && 'host' in endpoint ? endpoint.host : undefined;
+    if (host && isHostName(host) && !wildcardHosts.includes(host)) return host;
+    throw new InvalidArgumentError(`It must be ${hostForm}.`);
+  });
+}

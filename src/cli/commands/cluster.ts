@@ -1,0 +1,223 @@
+import type { Command } from 'commander';
+import { signalOf } from '../../../packages/client/src/deadline.ts';
+import type { Dial } from '../../../packages/client/src/socket.ts';
+import { Cluster, describeServer, type Member, setWeight } from '../../admin/cluster.ts';
+import { UsageError } from '../../base/errors.ts';
+import { toJson } from '../../base/json.ts';
+import { escaped } from '../../base/terminal-text.ts';
+import { choice, memberAddress, unsigned64 } from '../../operations/settings/setting-kinds.ts';
+import type { Role } from '../../protocol/log.ts';
+import { logsInStatus } from '../local-overview.ts';
+import { askLocalServer, type LocalServerOptions } from '../local-server.ts';
+import { type MemberDetails, memberTable } from '../output/cluster-output.ts';
+import { fieldList } from '../output/table.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import {
+  parsePath,
+  parserOf,
+  type ServersOptions,
+  withJson,
+  withServers,
+} from '../shared-options.ts';
+import { addInviteCommand } from './invite.ts';
+import { addUpgradeCheckCommand } from './upgrade-check.ts';
+
+interface ReadOptions extends ServersOptions {
+  readonly json?: boolean;
+}
+
+interface ChangeOptions extends ServersOptions {
+  readonly force?: boolean;
+}
+
+const READ_TIMEOUT_MS = 10_000;
+/** Before a server becomes a voter it gets the log of the leader: dqlite allows up to 50 s for that. */
+const CHANGE_TIMEOUT_MS = 60_000;
+/** A server that does not answer in this time counts as unreachable. */
+const PROBE_TIMEOUT_MS = 2000;
+
+const force = ['--force', 'do it even if the cluster cannot write afterwards'] as const;
+
+const role = choice(['voter', 'standby', 'spare'] as const satisfies readonly Role[]);
+
+/** Adds `dqlited cluster ...`: commands that show and change the members of a cluster. */
+export function addClusterCommands(program: Command, terminal: Terminal): void {
+  const cluster = program.command('cluster').description('show and change the members');
+  addReading(cluster, terminal);
+  addChanges(cluster, terminal);
+  addInviteCommand(cluster, terminal);
+  addUpgradeCheckCommand(cluster, terminal);
+}
+
+function addReading(cluster: Command, terminal: Terminal): void {
+  withJson(withServers(cluster.command('list'), READ_TIMEOUT_MS))
+    .description(
+      'show the members: their roles, whether they answer, and whether they follow the leader',
+    )
+    .option('--data-dir <DIR>', 'the data directory of a member on this machine', parsePath)
+    .action(async (options: ReadOptions & LocalServerOptions) => {
+      const signal = signalOf({ timeoutMs: options.timeout });
+      const local =
+        options.dataDir === undefined
+          ? undefined
+          : await askLocalServer(options, terminal.environment, 'status');
+      const cluster = new Cluster(options.servers, options.dial);
+      const { leader, members } = await cluster.members(signal);
+      const told = await cluster.logs(signal);
+      const logs = told.length > 0 || local === undefined ? told : logsInStatus(local);
+      const details = await Promise.all(
+        members.map(async ({ id, address }) => ({
+          ...(await probe(address, options.dial)),
+          log: logs.find((log) => log.id === id),
+        })),
+      );
+      const text = options.json
+        ? membersJson(leader, members, details)
+        : memberTable(leader, members, details);
+      await print(terminal, text);
+    });
+  withJson(withServers(cluster.command('leader'), READ_TIMEOUT_MS))
+    .description('print the address of the leader')
+    .action(async (options: ReadOptions) => {
+      const leader = await new Cluster(options.servers, options.dial).leader(
+        signalOf({ timeoutMs: options.timeout }),
+      );
+      await print(
+        terminal,
+        options.json ? `${toJson({ address: leader })}\n` : `${escaped(leader)}\n`,
+      );
+    });
+  withJson(withServers(cluster.command('describe'), READ_TIMEOUT_MS))
+    .description('show the failure domain and the weight of a server')
+    .argument('[server]', 'its id or address (default: the leader)')
+    .action(async (server: string | undefined, options: ReadOptions) => {
+      const signal = signalOf({ timeoutMs: options.timeout });
+      const at = await addressOf(server, options, signal);
+      const { failureDomain, weight } = await describeServer(at, signal, options.dial);
+      const fields = { address: at, failureDomain, weight };
+      const lines = [
+        ['address', at],
+        ['failure domain', String(failureDomain)],
+        ['weight', String(weight)],
+      ] as const;
+      await print(terminal, options.json ? `${toJson(fields)}\n` : fieldList(lines));
+    });
+}
+
+function addChanges(cluster: Command, terminal: Terminal): void {
+  withServers(cluster.command('weight'), READ_TIMEOUT_MS)
+    .description(
+      'set the weight of a server until it restarts: servers with a low weight become voters first',
+    )
+    .argument('<server>', 'its id or address')
+    .argument('<weight>', 'a whole number', parserOf(unsigned64(0n)))
+    .action(async (server: string, weight: bigint, options: ServersOptions) => {
+      const signal = signalOf({ timeoutMs: options.timeout });
+      await setWeight(await addressOf(server, options, signal), weight, signal, options.dial);
+    });
+  withServers(cluster.command('add'), CHANGE_TIMEOUT_MS)
+    .description('add a server that was started with --no-bootstrap')
+    .argument('<id>', 'its --id', parserOf(unsigned64(1n)))
+    .argument('<address>', 'its address', parserOf(memberAddress))
+    .argument('[role]', `${role.allowed} (default: spare)`, parserOf(role))
+    .action(async (id: bigint, at: string, wanted: Role | undefined, options: ServersOptions) => {
+      const signal = signalOf({ timeoutMs: options.timeout });
+      const members = new Cluster(options.servers, options.dial);
+      await members.add(id, at, signal);
+      if (wanted !== undefined && wanted !== 'spare') await members.assign(id, wanted, signal);
+      say(terminal, `server ${id} at ${at} is now a ${wanted ?? 'spare'}`);
+    });
+  withServers(cluster.command('remove'), CHANGE_TIMEOUT_MS)
+    .description('remove a server; never start a server with its data directory again')
+    .argument('<server>', 'its id or address')
+    .option(...force)
+    .action(async (server: string, options: ChangeOptions) => {
+      const signal = signalOf({ timeoutMs: options.timeout });
+      const member = await memberOf(server, options, signal);
+      await new Cluster(options.servers, options.dial).remove(member.id, signal, options.force);
+      say(terminal, `server ${member.id} at ${member.address} was removed: it may be stopped now`);
+    });
+  withServers(cluster.command('assign'), CHANGE_TIMEOUT_MS)
+    .description('give a server another role; a new voter first gets the data')
+    .argument('<server>', 'its id or address')
+    .argument('<role>', role.allowed, parserOf(role))
+    .option(...force)
+    .action(async (server: string, wanted: Role, options: ChangeOptions) => {
+      const signal = signalOf({ timeoutMs: options.timeout });
+      const member = await memberOf(server, options, signal);
+      await new Cluster(options.servers, options.dial).assign(
+        member.id,
+        wanted,
+        signal,
+        options.force,
+      );
+      say(terminal, `server ${member.id} at ${member.address} is now a ${wanted}`);
+    });
+  withServers(cluster.command('transfer'), CHANGE_TIMEOUT_MS)
+    .description('make another voter the leader')
+    .argument('[server]', 'its id or address (default: the leader chooses)')
+    .action(async (server: string | undefined, options: ServersOptions) => {
+      const signal = signalOf({ timeoutMs: options.timeout });
+      const id = server === undefined ? 0n : (await memberOf(server, options, signal)).id;
+      const members = new Cluster(options.servers, options.dial);
+      await members.transfer(id, signal);
+      say(terminal, `${await members.leader(signal)} leads now`);
+    });
+}
+
+/** Finds a member by its id or its address. */
+async function memberOf(
+  server: string,
+  options: ServersOptions,
+  signal: AbortSignal | undefined,
+): Promise<Member> {
+  const { members } = await new Cluster(options.servers, options.dial).members(signal);
+  const member = members.find(({ id, address: at }) => String(id) === server || at === server);
+  if (member !== undefined) return member;
+  const known = members.map(({ id, address: at }) => `${id} (${at})`).join(', ');
+  throw new UsageError(`no server ${server} in the cluster: it has ${known}`);
+}
+
+/** The address of a server. `server` is an id or an address; undefined means the leader. */
+async function addressOf(
+  server: string | undefined,
+  options: ServersOptions,
+  signal: AbortSignal | undefined,
+): Promise<string> {
+  if (server === undefined) return new Cluster(options.servers, options.dial).leader(signal);
+  return /^\d+$/.test(server) ? (await memberOf(server, options, signal)).address : server;
+}
+
+async function probe(at: string, dial: Dial): Promise<Omit<MemberDetails, 'log'>> {
+  try {
+    const { failureDomain, weight } = await describeServer(
+      at,
+      AbortSignal.timeout(PROBE_TIMEOUT_MS),
+      dial,
+    );
+    return { reachable: true, failureDomain, weight };
+  } catch {
+    return { reachable: false, failureDomain: undefined, weight: undefined };
+  }
+}
+
+function membersJson(
+  leader: string,
+  members: readonly Member[],
+  details: readonly MemberDetails[],
+): string {
+  const list = members.map(({ id, address, role }, i) => {
+    const { reachable = false, failureDomain, weight, log } = details[i] ?? {};
+    return {
+      ...{ id, address, role, leader: address === leader, reachable },
+      follows: log && log.problem === '',
+      lastIndex: log?.lastIndex,
+      lag: log?.lag,
+      answeredMs: log?.answeredMs,
+      followedMs: log?.followedMs,
+      problem: log?.problem || undefined,
+      ...{ failureDomain, weight },
+    };
+  });
+  return `${toJson(list)}\n`;
+}

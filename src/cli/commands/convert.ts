@@ -1,0 +1,27 @@
+import { type Command, Option } from 'commander';
+import { say, type Terminal } from '../output/terminal.ts';
+
+/** Adds `dqlited convert DIR --to c`: prepares a data directory for C dqlite. */
+export function addConvertCommand(program: Command, terminal: Terminal): void {
+  program
+    .command('convert')
+    .description('prepare the data directory of a stopped server for C dqlite')
+    .argument('<directory>', 'the data directory of the server')
+    .addOption(
+      new Option('--to <FORMAT>', 'for which program').choices(['c']).makeOptionMandatory(true),
+    )
+    .addHelpText(
+      'after',
+      `
+dqlited can use the directory again, too. It needs no command for that.
+
+Example:
+  dqlited convert /var/lib/dqlited --to c`,
+    )
+    .action(async (directory: string) => {
+      const { convertToC } = await import('../../operations/offline/conversion.ts');
+      const identity = await convertToC(directory);
+      const server = identity && `, with the id ${identity.id} and the address ${identity.address}`;
+      say(terminal, `${directory} is ready: start C dqlite with it${server ?? ''}`);
+    });
+}

@@ -1,0 +1,111 @@
+import { createInterface } from 'node:readline';
+import type { Command } from 'commander';
+import { signalOf } from '../../../packages/client/src/deadline.ts';
+import type { ListedDatabase } from '../../admin/database-list.ts';
+import { type CopyProgress, Databases } from '../../admin/databases.ts';
+import { LeaderAccess } from '../../admin/leader-access.ts';
+import { UsageError } from '../../base/errors.ts';
+import { toJson } from '../../base/json.ts';
+import { ProgressBar } from '../output/progress.ts';
+import { textTable } from '../output/table.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
+
+const READ_TIMEOUT_MS = 10_000;
+const CHANGE_TIMEOUT_MS = 3_600_000;
+
+/** Adds `dqlited database ...`: commands for whole databases. */
+export function addDatabaseCommands(program: Command, terminal: Terminal): void {
+  const group = program.command('database').description('list, copy, rename and drop databases');
+  addList(group, terminal);
+  withServers(group.command('drop'), CHANGE_TIMEOUT_MS)
+    .description('delete a database with everything in it')
+    .argument('<name>', 'the database')
+    .option('--yes', 'do not ask')
+    .action(async (name: string, options: ServersOptions & { readonly yes?: boolean }) => {
+      if (options.yes !== true) await confirm(terminal, name);
+      await databases(options).drop(name);
+      say(terminal, `dropped ${name}`);
+    });
+  withServers(group.command('copy'), CHANGE_TIMEOUT_MS)
+    .description('make a new database with the same content')
+    .argument('<name>', 'the database')
+    .argument('<new>', 'the name of the copy')
+    .action(async (from: string, to: string, options: ServersOptions) => {
+      await withBar(terminal, to, (show) => databases(options).copy(from, to, show));
+      say(terminal, `copied ${from} to ${to}`);
+    });
+  withServers(group.command('rename'), CHANGE_TIMEOUT_MS)
+    .description('give a database another name; writes to it wait meanwhile')
+    .argument('<name>', 'the database')
+    .argument('<new>', 'its new name')
+    .action(async (from: string, to: string, options: ServersOptions) => {
+      await withBar(terminal, to, (show) => databases(options).rename(from, to, show));
+      say(terminal, `${from} is now ${to}`);
+    });
+  withServers(group.command('vacuum'), CHANGE_TIMEOUT_MS)
+    .description('give back the space of deleted rows')
+    .argument('<name>', 'the database')
+    .action(async (name: string, options: ServersOptions) => {
+      const { before, after } = await databases(options).vacuum(name);
+      say(terminal, `${name} has ${after} bytes now, and had ${before}`);
+    });
+}
+
+function addList(group: Command, terminal: Terminal): void {
+  withJson(withServers(group.command('list'), READ_TIMEOUT_MS))
+    .description('show the databases: size, tables, last write')
+    .action(async (options: ServersOptions & { readonly json?: boolean }) => {
+      const listed = await databases(options).list();
+      await print(terminal, options.json ? `${toJson(listed.map(asJson))}\n` : tableOf(listed));
+    });
+}
+
+function asJson({ name, sizeBytes, tables, writtenMs }: ListedDatabase) {
+  const lastWrite = writtenMs === undefined ? null : new Date(writtenMs).toISOString();
+  return { name, sizeBytes, tables, lastWrite };
+}
+
+function tableOf(databases: readonly ListedDatabase[]): string {
+  const rows = databases.map(({ name, sizeBytes, tables, writtenMs }) => [
+    name,
+    `${(sizeBytes / 1e6).toFixed(sizeBytes < 1e7 ? 2 : 0)} MB`,
+    String(tables),
+    writtenMs === undefined ? 'before the leader started' : new Date(writtenMs).toISOString(),
+  ]);
+  return textTable(['NAME', 'SIZE', 'TABLES', 'LAST WRITE'], rows);
+}
+
+function databases({ servers, dial, timeout }: ServersOptions): Databases {
+  return new Databases(new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout })));
+}
+
+async function withBar(
+  terminal: Terminal,
+  title: string,
+  work: (show: CopyProgress) => Promise<void>,
+): Promise<void> {
+  const bar = new ProgressBar(terminal, title);
+  try {
+    await work((done, all) => bar.show(done, all));
+  } finally {
+    bar.end();
+  }
+}
+
+/** @throws UsageError unless the user types the name */
+async function confirm(terminal: Terminal, name: string): Promise<void> {
+  if (terminal.in.isTTY !== true) {
+    throw new UsageError(`this deletes ${name} with everything in it: add --yes if you mean it`);
+  }
+  const lines = createInterface({ input: terminal.in, output: terminal.err });
+  try {
+    const typed = await new Promise<string>((resolve) => {
+      lines.once('close', () => resolve(''));
+      lines.question(`This deletes everything in ${name}. Type its name to go on: `, resolve);
+    });
+    if (typed !== name) throw new UsageError('nothing was dropped');
+  } finally {
+    lines.close();
+  }
+}

@@ -1,0 +1,178 @@
+import { delimiter, dirname, relative } from 'node:path';
+import process from 'node:process';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Command, Option } from 'commander';
+import { ClientError } from '../../../packages/client/src/errors.ts';
+import { Failure } from '../../base/errors.ts';
+import { time } from '../../operations/settings/setting-kinds.ts';
+import { DemoCluster } from '../demo/cluster.ts';
+import { Display } from '../demo/display.ts';
+import { DATABASE, DemoLoad, type Outcome } from '../demo/load.ts';
+import type { DemoServer } from '../demo/server.ts';
+import { number, type View } from '../demo/view.ts';
+import { LOOK_INTERVAL_MS, Watch } from '../demo/watch.ts';
+import { CTRL_C, readKeys } from '../keys.ts';
+import { print, type Terminal } from '../output/terminal.ts';
+import { parserOf } from '../shared-options.ts';
+
+/** `dqlited demo`: a cluster of three servers for the user to kill. */
+export function addDemoCommand(program: Command, terminal: Terminal): void {
+  program
+    .command('demo')
+    .description('show three servers at work: kill the leader, and the writes go on')
+    .addOption(
+      new Option('--seconds <N>', 'end after this many seconds, and not at Ctrl-C').argParser(
+        parserOf(time('SECONDS', 1, 86_400)),
+      ),
+    )
+    .addHelpText(
+      'after',
+      `
+The demo starts three servers on free ports of this machine, and clients that write to them. The
+data is in a temporary folder, which the demo removes at the end. The exit code is 0 when every
+acknowledged write is there at the end.
+
+The servers run with --network-latency 50: an election begins 0.25 s after the last sign of the
+leader. With the default of 200 it begins after 1 s.
+
+Examples:
+  dqlited demo
+  dqlited demo --seconds 10`,
+    )
+    .action(async ({ seconds }: { seconds?: number }) => {
+      const end = new AbortController();
+      const forget = onSignals(end);
+      try {
+        await runDemo(terminal, end, seconds);
+      } finally {
+        forget();
+      }
+    });
+}
+
+/** The first signal ends the demo, the second one the process. The servers end with the process. */
+function onSignals(end: AbortController): () => void {
+  const take = (): void => {
+    if (end.signal.aborted) process.exit(1);
+    end.abort();
+  };
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+  for (const signal of signals) process.on(signal, take);
+  return () => {
+    for (const signal of signals) process.off(signal, take);
+  };
+}
+
+async function runDemo(
+  terminal: Terminal,
+  end: AbortController,
+  seconds: number | undefined,
+): Promise<void> {
+  await print(terminal, 'Starting three servers.\n');
+  const cluster = await started(DemoCluster.start(terminal.environment, end.signal), end.signal);
+  let load: DemoLoad | undefined;
+  try {
+    load = await started(DemoLoad.start(cluster.addresses, end.signal), end.signal);
+    await print(terminal, introduction(cluster.addresses, terminal));
+    const timer = seconds && setTimeout(() => end.abort(), seconds * 1000);
+    await show(cluster, load, terminal, end);
+    clearTimeout(timer);
+    if (cluster.startMajority()) {
+      await print(terminal, 'The dead servers start again, so that the writes can be counted.\n');
+    }
+    await print(terminal, `${verdictOn(await load.check())}\n${nextStep(terminal)}`);
+  } finally {
+    load?.close();
+    await cluster.close();
+  }
+}
+
+/** Says in the words of the demo why something did not start. */
+async function started<T>(start: Promise<T>, ending: AbortSignal): Promise<T> {
+  try {
+    return await start;
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    if (ending.aborted) throw new Failure('the demo ended before its servers were ready');
+    throw new Failure(
+      `the servers are no cluster yet, the machine may be too busy: ${error.message}`,
+    );
+  }
+}
+
+/** Shows the cluster, and ends the load with the demo. */
+async function show(
+  cluster: DemoCluster,
+  load: DemoLoad,
+  terminal: Terminal,
+  end: AbortController,
+): Promise<void> {
+  const watch = new Watch(cluster, load);
+  const display = new Display(terminal);
+  let view: View | undefined;
+  const press = (key: string): void => {
+    if (key === CTRL_C || key === 'q') end.abort();
+    else if (key === 'k') void leaderOf(view, cluster)?.kill();
+    else cluster.toggle(Number(key));
+  };
+  const release = readKeys(terminal, press);
+  try {
+    while (!end.signal.aborted) {
+      view = await watch.look();
+      display.show(view);
+      await Promise.race([
+        pause(LOOK_INTERVAL_MS, undefined, { signal: end.signal }),
+        load.running,
+      ]);
+    }
+  } catch (error) {
+    if (!end.signal.aborted) throw error;
+  } finally {
+    release();
+  }
+  await load.end();
+  if (view !== undefined) display.show({ ...view, acknowledged: load.acknowledged });
+}
+
+function leaderOf(view: View | undefined, cluster: DemoCluster): DemoServer | undefined {
+  const leader = view?.servers.find(({ state }) => state === 'leader');
+  return cluster.servers.find(({ id }) => id === leader?.id);
+}
+
+function introduction(addresses: readonly string[], terminal: Terminal): string {
+  const hint = terminal.in.isTTY === true ? ' (press k)' : '';
+  return `Three servers are one cluster, and clients write to it.
+Kill the leader${hint} or any other server, and see the writes go on.
+Ctrl-C ends the demo. To query the database from another terminal:
+
+  ${programName(terminal)} sql --servers ${addresses.join(',')} ${DATABASE}
+
+`;
+}
+
+/** @throws Failure when something was lost */
+function verdictOn({ acknowledged, lost, staleReads }: Outcome): string {
+  if (lost > 0) {
+    throw new Failure(
+      `${lost} of ${acknowledged} acknowledged writes are missing: if you did not delete them, this is a bug of dqlited, please report it`,
+    );
+  }
+  if (staleReads > 0) {
+    throw new Failure(
+      `${staleReads} reads did not see a write that was acknowledged before: this is a bug of dqlited, please report it`,
+    );
+  }
+  return `${number(acknowledged)} writes were acknowledged, and every one of them is there.`;
+}
+
+function nextStep(terminal: Terminal): string {
+  return `Next: ${programName(terminal)} start runs a server that keeps its data.\n`;
+}
+
+/** How the user calls this program from the current folder. */
+function programName({ environment }: Terminal): string {
+  const path = process.argv[1] ?? '';
+  if (environment.PATH?.split(delimiter).includes(dirname(path))) return 'dqlited';
+  const fromHere = relative(process.cwd(), path);
+  return fromHere.startsWith('..') ? path : `./${fromHere}`;
+}

@@ -1,0 +1,97 @@
+import { type Command, InvalidArgumentError } from 'commander';
+import type { ServerId } from '../../base/ids.ts';
+import type { Recovery } from '../../operations/offline/recovery.ts';
+import { choice, memberAddress, unsigned64 } from '../../operations/settings/setting-kinds.ts';
+import type { Role, Server } from '../../protocol/log.ts';
+import { fieldList, textTable } from '../output/table.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { parserOf } from '../shared-options.ts';
+
+interface RecoverOptions {
+  readonly member: readonly Server[];
+  readonly dryRun?: boolean;
+}
+
+const memberForm = 'ID=ADDRESS or ID=ADDRESS=ROLE';
+const parseId = parserOf(unsigned64(1n));
+const parseAddress = parserOf(memberAddress);
+const parseRole = parserOf(
+  choice(['voter', 'standby', 'spare'] as const satisfies readonly Role[]),
+);
+
+/** Adds `dqlited recover DIR`: gives a cluster new members after it has lost the majority of its voters. */
+export function addRecoverCommand(program: Command, terminal: Terminal): void {
+  program
+    .command('recover')
+    .description('give a cluster new members after it has lost most of its voters')
+    .argument('<directory>', 'the data directory of the server, of dqlited or of C dqlite')
+    .requiredOption(
+      `--member <${memberForm.split(' ')[0]}[=ROLE]>`,
+      'a member of the new cluster (repeat the option for more); default role: voter',
+      addMember,
+    )
+    .option('--dry-run', 'show what would be changed, and change nothing')
+    .addHelpText(
+      'after',
+      `
+Do not use this command if a majority of the voters can still be started: start them, and no data is lost.
+
+Otherwise stop all servers, and recover the server with the newest log. \`dqlited doctor DIR\` shows the
+last entry of a log: the newest log has the highest term, and with equal terms the highest index. Data
+that only the lost servers had is lost.
+
+Examples:
+  dqlited recover /var/lib/dqlited --member 1=10.0.0.1:9001 --dry-run
+  dqlited recover /var/lib/dqlited --member 1=10.0.0.1:9001 --member 2=10.0.0.2:9001=standby`,
+    )
+    .action(async (directory: string, options: RecoverOptions) => {
+      const { recoverDataDirectory } = await import('../../operations/offline/recovery.ts');
+      const dryRun = options.dryRun === true;
+      const recovery = await recoverDataDirectory(directory, options.member, { dryRun });
+      await print(terminal, recoveryText(recovery));
+      for (const line of nextSteps(recovery, dryRun)) say(terminal, line);
+    });
+}
+
+function addMember(text: string, before: readonly Server[] = []): readonly Server[] {
+  const [id = '', at = '', role = 'voter', ...rest] = text.split('=');
+  if (at === '' || rest.length > 0) throw new InvalidArgumentError(`It must be ${memberForm}.`);
+  const member = { id: parseId(id) as ServerId, address: parseAddress(at), role: parseRole(role) };
+  return [...before, member];
+}
+
+function recoveryText(recovery: Recovery): string {
+  const { after, before, directory, identity, index, lastIndex, lastTerm, term } = recovery;
+  const fields = fieldList([
+    ['directory', directory],
+    ['server', identity && `${identity.id} at ${identity.address}`],
+    ['log', `ends with entry ${lastIndex} of term ${lastTerm}`],
+    ['new entry', `${index} of term ${term}, with these members:`],
+  ]);
+  const ids = new Set([...before, ...after].map(({ id }) => id));
+  const rows = [...ids].map((id) => {
+    const [old, now] = [before, after].map((list) => list.find((server) => server.id === id));
+    return [String(id), (now ?? old)?.address ?? '', old?.role ?? '-', now?.role ?? 'gone'];
+  });
+  return `${fields}\n${textTable(['ID', 'ADDRESS', 'WAS', 'WILL BE'], rows)}`;
+}
+
+function nextSteps({ after, directory, identity }: Recovery, dryRun: boolean): string[] {
+  const others = after.filter(({ id }) => id !== identity?.id);
+  const steps = [
+    dryRun ? 'nothing was changed. After a run without --dry-run:' : 'done. Next steps:',
+    '- never start a server that is no longer a member with its old data directory',
+  ];
+  if (others.length > 0) {
+    const names = others.map(({ id, address: at }) => `${id} (${at})`).join(', ');
+    steps.push(
+      `- on ${names}: replace all files of the data directory by a copy of ${directory}, but keep the old info.yaml`,
+      '- then start all members',
+    );
+  } else {
+    steps.push(
+      `- start this server: it is the only member. Other servers can join with an empty --data-dir and --join ${after[0]?.address}`,
+    );
+  }
+  return steps;
+}

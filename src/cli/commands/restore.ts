@@ -1,0 +1,157 @@
+import { rmSync } from 'node:fs';
+import { mkdtemp } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Command, Option } from 'commander';
+import type { Restored } from '../../archive/restore.ts';
+import { isLocal } from '../../base/address.ts';
+import { UsageError } from '../../base/errors.ts';
+import type { RestoreRequest } from '../../operations/offline/restoration.ts';
+import { settings, variableOf } from '../../operations/settings/options.ts';
+import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
+import { exitCode } from '../failure.ts';
+import { parseMoment } from '../moment.ts';
+import { say, type Terminal } from '../output/terminal.ts';
+import { type ServersOptions, withServers } from '../shared-options.ts';
+import { importFile, importTimeoutMs } from './import.ts';
+
+interface RestoreOptions extends ArchiveOptions, ServersOptions {
+  readonly address: string;
+  readonly as?: string;
+  readonly at?: number;
+  readonly database?: string;
+  readonly timeline?: number;
+  readonly force?: boolean;
+}
+
+/** Adds `dqlited restore`: brings back databases from an archive, as they were at any moment. */
+export function addRestoreCommand(program: Command, terminal: Terminal): void {
+  const command = program
+    .command('restore')
+    .description('bring databases back from the archive, as they were at any moment')
+    .argument('[path]', 'the SQLite file to write; without --database an empty data directory')
+    .option(
+      '--at <TIME>',
+      'the moment, like "2026-12-17 14:03" or "10 minutes ago" (default: the newest state)',
+      (text) => parseMoment(text, Date.now()),
+    )
+    .addOption(timelineOption('the newest, or the one that was current at --at'))
+    .option(
+      '--force',
+      "go on when the pages differ from a server's digests, or the moment exists twice",
+    )
+    .option('--database <NAME>', 'the database to restore (default: all, for a new server)')
+    .option('--as <NAME>', 'load it into the running cluster, as the database NAME')
+    .addOption(
+      new Option('--address <ADDRESS>', 'the address of the new server')
+        .env(variableOf('address'))
+        .default(settings.address.fallback),
+    )
+    .addHelpText(
+      'after',
+      `
+The result has everything that was acknowledged before the moment, and nothing that began later. Times without a
+zone are those of this machine.
+
+Examples:
+  dqlited restore --from /mnt/backup --at "2026-12-17 14:03" --database app before.db
+  dqlited restore --from /mnt/backup --at "2026-12-17 14:03" --database app --as app_before
+  dqlited restore --from s3://bucket/path --address 10.0.0.1:9001 /var/lib/dqlited`,
+    );
+  withServers(withArchive(command), importTimeoutMs).action(
+    async (path: string | undefined, options: RestoreOptions) => {
+      const { as, database } = options;
+      if (as !== undefined) {
+        if (database === undefined || path !== undefined) {
+          throw new UsageError('--as needs --database, and no file');
+        }
+        await restoreAs(terminal, as, database, options);
+        return;
+      }
+      if (path === undefined) {
+        throw new UsageError(
+          'name the file to write, or an empty data directory for all databases',
+        );
+      }
+      if (database === undefined) await restoreAll(terminal, path, options);
+      else {
+        const restored = await restoreOne(terminal, path, database, options);
+        say(terminal, `wrote ${path}${newestIn(restored)}`);
+      }
+    },
+  );
+}
+
+/** Restores a database into a file. */
+async function restoreOne(
+  terminal: Terminal,
+  path: string,
+  database: string,
+  options: RestoreOptions,
+): Promise<Restored> {
+  const { restoreToFile } = await import('../../operations/offline/restoration.ts');
+  const request = requestOf(options, terminal);
+  return endingOnInterrupt(() => restoreToFile(request, database, path));
+}
+
+/** Restores all databases into the data directory of a new server. */
+async function restoreAll(
+  terminal: Terminal,
+  path: string,
+  options: RestoreOptions,
+): Promise<void> {
+  const { restoreToDirectory } = await import('../../operations/offline/restoration.ts');
+  const { address } = options;
+  const request = requestOf(options, terminal);
+  const restored = await endingOnInterrupt(() => restoreToDirectory(request, path, address));
+  say(terminal, `wrote ${path}${newestIn(restored)}`);
+  say(terminal, `start the server: dqlited start --data-dir ${path} --address ${address}`);
+  if (!isLocal(address)) {
+    say(terminal, 'like a new server it needs certificates (--tls-dir), or --insecure');
+  }
+  say(terminal, `others join it with an empty --data-dir and --join ${address}`);
+}
+
+/** Restores a database beside the living ones. */
+async function restoreAs(
+  terminal: Terminal,
+  name: string,
+  database: string,
+  options: RestoreOptions,
+): Promise<void> {
+  const directory = await mkdtemp(join(tmpdir(), 'dqlited-restore-'));
+  const remove = (): void => rmSync(directory, { recursive: true, force: true });
+  process.once('exit', remove);
+  try {
+    const path = join(directory, 'database');
+    const restored = await restoreOne(terminal, path, database, options);
+    // A schema that was in the cluster must come back, whatever it needs.
+    await importFile(terminal, name, path, { ...options, force: true });
+    say(terminal, `restored ${database} as ${name}${newestIn(restored)}`);
+  } finally {
+    remove();
+    process.off('exit', remove);
+  }
+}
+
+function newestIn({ timeline, timeMs }: Restored): string {
+  const from = timeline > 1 ? ` from timeline ${timeline}` : '';
+  if (timeMs === undefined) return from;
+  return `${from}, with everything up to ${new Date(timeMs).toISOString()}`;
+}
+
+function requestOf(options: RestoreOptions, terminal: Terminal): RestoreRequest {
+  const { at: beforeMs, cluster, force, timeline } = options;
+  return { place: placeOf(options, terminal), cluster, beforeMs, timeline, force };
+}
+
+/** Ctrl-C ends the process, which removes its temporary files then. */
+async function endingOnInterrupt<T>(work: () => Promise<T>): Promise<T> {
+  const interrupt = (): void => process.exit(exitCode.failed);
+  process.once('SIGINT', interrupt);
+  try {
+    return await work();
+  } finally {
+    process.off('SIGINT', interrupt);
+  }
+}

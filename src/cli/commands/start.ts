@@ -1,0 +1,54 @@
+import { type Command, Option } from 'commander';
+import { loadConfig } from '../../operations/settings/config.ts';
+import {
+  flagOf,
+  type SettingName,
+  settingNames,
+  settingOf,
+  variableOf,
+} from '../../operations/settings/options.ts';
+import { defaultOf } from '../../operations/settings/options-docs.ts';
+import { settingGroups } from '../../operations/settings/setting-row.ts';
+import { print, type Terminal } from '../output/terminal.ts';
+
+/** Adds `dqlited start`. Its options come from the table of settings (src/operations/settings/options.ts). */
+export function addStartCommand(program: Command, terminal: Terminal, version: string): void {
+  const command = program
+    .command('start')
+    .description('run a server; prints "ready ADDRESS" when clients can connect')
+    .addHelpText(
+      'after',
+      `
+Every option can also be set in an environment variable (DQLITED_DATA_DIR=…) or in the file of --config
+(data-dir: …). An option on the command line replaces the variable, and a variable replaces the file.
+
+Examples:
+  dqlited start
+  dqlited start --data-dir /var/lib/dqlited --cluster 10.0.0.1:9001,10.0.0.2:9001,10.0.0.3:9001
+    (the same command on all three machines)`,
+    );
+  for (const name of settingNames) command.addOption(optionOf(name));
+  command.action(async () => {
+    const given = settingNames.filter((name) => command.getOptionValueSource(name) === 'cli');
+    const flags = Object.fromEntries(
+      given.map((name) => [name, String(command.getOptionValue(name))]),
+    );
+    const config = loadConfig(flags, terminal.environment);
+    // Imported only here, so that the other commands start faster.
+    const { runDaemon } = await import('../../server/run-daemon.ts');
+    await runDaemon(config, {
+      environment: terminal.environment,
+      version,
+      onReady: (address) => void print(terminal, `ready ${address}\n`),
+    });
+  });
+}
+
+function optionOf(name: SettingName): Option {
+  const { doc, group, kind } = settingOf(name);
+  const words = kind.placeholder === '' ? '' : ` (${defaultOf(name).replaceAll('`', '')})`;
+  const option = new Option(flagOf(name), `${doc}${words} [${variableOf(name)}]`);
+  // Commander stores the value under this name. By itself it would take `--no-http` for the opposite of `--http`.
+  option.attributeName = () => name;
+  return option.helpGroup(`${settingGroups[group]}:`);
+}

@@ -1,0 +1,107 @@
+import { generateKeyPairSync } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { type Command, InvalidArgumentError } from 'commander';
+import { UsageError } from '../../base/errors.ts';
+import { parseTime } from '../../base/quantities.ts';
+import { claimsFor } from '../../security/access/token-claims.ts';
+import { readSigningKey } from '../../security/access/token-keys.ts';
+import { print, say, type Terminal } from '../output/terminal.ts';
+import { parsePath } from '../shared-options.ts';
+
+interface TokenOptions {
+  readonly key: string;
+  readonly database?: readonly string[];
+  readonly readOnly?: boolean;
+  /** In seconds. */
+  readonly expires?: number;
+  readonly name?: string;
+}
+
+/** Adds `key` and `token` to `dqlited access`. */
+export function addTokenCommands(access: Command, terminal: Terminal): void {
+  access
+    .command('key')
+    .description(
+      'make a pair of keys: the private one signs tokens, and servers get the public one',
+    )
+    .argument(
+      '[file]',
+      'for the private key; the public key gets the ending .pub',
+      parsePath,
+      'jwt.key',
+    )
+    .action(async (path: string) => {
+      const publicPath = await writeKeys(path);
+      say(
+        terminal,
+        `${path} is the private key: keep it secret, and sign with dqlited access token --key ${path}`,
+      );
+      say(terminal, `${publicPath} is the public key: dqlited start --jwt-key-file ${publicPath}`);
+    });
+  access
+    .command('token')
+    .description('print a signed token')
+    .requiredOption('--key <FILE>', 'the private key', parsePath)
+    .option(
+      '--database <NAME>',
+      'a database that the token may use; may be repeated (default: all)',
+      addName,
+    )
+    .option('--read-only', 'the token may not write')
+    .option(
+      '--expires <TIME>',
+      'how long the token is valid, like 30d or 15min (default: for ever)',
+      parseSeconds,
+    )
+    .option('--name <NAME>', 'who gets the token, for the audit trail')
+    .action(async (options: TokenOptions) => print(terminal, `${await signToken(options)}\n`));
+}
+
+/** Returns the path of the public key. */
+async function writeKeys(path: string): Promise<string> {
+  const publicPath = `${path.replace(/\.(key|pem)$/, '')}.pub`;
+  const taken = [path, publicPath].find((one) => existsSync(one));
+  if (taken !== undefined) {
+    throw new UsageError(`${taken} exists, and tokens may depend on it: name another file`);
+  }
+  const { privateKey, publicKey } = generateKeyPairSync('ed25519', {
+    privateKeyEncoding: { type: 'pkcs8', format: 'pem' },
+    publicKeyEncoding: { type: 'spki', format: 'pem' },
+  });
+  try {
+    await writeFile(path, privateKey, { flag: 'wx', mode: 0o600 });
+    await writeFile(publicPath, publicKey, { flag: 'wx' });
+  } catch (cause) {
+    throw new UsageError(`cannot write the keys: ${(cause as Error).message}`, { cause });
+  }
+  return publicPath;
+}
+
+async function signToken({
+  database = [],
+  expires,
+  key,
+  name,
+  readOnly,
+}: TokenOptions): Promise<string> {
+  const { SignJWT } = await import('jose/jwt/sign');
+  const token = new SignJWT({ ...claimsFor(database, readOnly === true ? 'read' : 'write') });
+  token.setProtectedHeader({ alg: 'EdDSA', typ: 'JWT' }).setIssuedAt();
+  if (name !== undefined) token.setSubject(name);
+  if (expires !== undefined) token.setExpirationTime(Math.ceil(Date.now() / 1000 + expires));
+  return token.sign(await readSigningKey(key));
+}
+
+function addName(name: string, before: readonly string[] = []): readonly string[] {
+  if (name === '') throw new InvalidArgumentError('It must not be empty.');
+  return [...before, name];
+}
+
+function parseSeconds(text: string): number {
+  const ms = parseTime(text.trim());
+  if (ms !== undefined && ms >= 1000) return ms / 1000;
+  throw new InvalidArgumentError(
+    'It must be a time of at least a second, with a unit: 30d, 12h or 15min.',
+  );
+}

@@ -1,0 +1,51 @@
+import type { Command } from 'commander';
+import { Failure } from '../../base/errors.ts';
+import { toJson } from '../../base/json.ts';
+import { escaped } from '../../base/terminal-text.ts';
+import { nextRestart } from '../../operations/observe/next-restart.ts';
+import { localOverview } from '../local-overview.ts';
+import { type LocalServerOptions, withLocalServer } from '../local-server.ts';
+import { textTable } from '../output/table.ts';
+import { print, type Terminal } from '../output/terminal.ts';
+import { withJson } from '../shared-options.ts';
+
+interface UpgradeCheckOptions extends LocalServerOptions {
+  readonly json?: boolean;
+}
+
+/** The server asks all others, which may take some seconds when they do not answer. */
+const TIMEOUT_MS = 10_000;
+
+/** Adds `dqlited cluster upgrade-check`: its exit code tells whether the next server can be restarted. */
+export function addUpgradeCheckCommand(cluster: Command, terminal: Terminal): void {
+  const command = cluster
+    .command('upgrade-check')
+    .description('say which server to restart next in an upgrade, and whether that is safe now')
+    .addHelpText(
+      'after',
+      `
+It asks the server on this machine, which asks all others. The exit code is 0 when the next restart is safe, and 1 when it is not.
+
+Examples:
+  dqlited cluster upgrade-check
+  until dqlited cluster upgrade-check; do sleep 1; done`,
+    );
+  withJson(withLocalServer(command, TIMEOUT_MS)).action(async (options: UpgradeCheckOptions) => {
+    const { cluster: overview } = await localOverview(options, terminal.environment);
+    const { leader } = overview;
+    const { next, reason, safe } = nextRestart(overview);
+    const members = overview.members.map(({ id, address, role, version }) => {
+      return { id, address, role, leader: id === leader?.id, version: version || undefined };
+    });
+    const rows = members.map((member) => [
+      ...[String(member.id), member.address],
+      member.leader ? `${member.role} (leader)` : member.role,
+      member.version ?? '-',
+    ]);
+    const table = rows.length === 0 ? '' : textTable(['ID', 'ADDRESS', 'ROLE', 'VERSION'], rows);
+    const verdict = safe ? `safe: ${escaped(reason)}\n` : '';
+    const text = options.json ? `${toJson({ safe, next, reason, members })}\n` : table + verdict;
+    await print(terminal, text);
+    if (!safe) throw new Failure(`not safe now: ${reason}`);
+  });
+}

@@ -1,0 +1,24 @@
+import stringWidth from 'string-width';
+import { escaped } from '../../base/terminal-text.ts';
+
+/** A table with aligned columns. Escapes control characters in the cells. The last line ends with a line feed. */
+export function textTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
+  const all = [header, ...rows.map((row) => row.map(escaped))];
+  const widths = header.map((_, i) =>
+    all.reduce((most, row) => Math.max(most, stringWidth(row[i] ?? '')), 0),
+  );
+  const lines = all.map((row) =>
+    row
+      .map((cell, i) => cell + ' '.repeat((widths[i] ?? 0) - stringWidth(cell)))
+      .join('  ')
+      .trimEnd(),
+  );
+  return `${lines.join('\n')}\n`;
+}
+
+/** A line `name   value` for each field with a value. The values are aligned, and their control characters are escaped. */
+export function fieldList(fields: readonly (readonly [string, string | undefined])[]): string {
+  const shown = fields.filter(([, value]) => value !== undefined);
+  const width = Math.max(...shown.map(([name]) => name.length));
+  return shown.map(([name, value]) => `${name.padEnd(width)}  ${escaped(value ?? '')}\n`).join('');
+}

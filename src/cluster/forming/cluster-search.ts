@@ -1,0 +1,117 @@
+import { ClientError } from '../../../packages/client/src/errors.ts';
+import type { Dial } from '../../../packages/client/src/socket.ts';
+import { isUnknownRequest, leaderKnownBy, reportOf } from '../../admin/cluster.ts';
+import { listedServers } from '../../admin/listed-servers.ts';
+import type { ServerId } from '../../base/ids.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Config } from '../../operations/settings/config.ts';
+import type { Founding, Report } from '../../protocol/report.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { Identity } from '../../storage/directory/app-files.ts';
+import { bootstrap, isFresh, newClusterName } from '../../storage/directory/bootstrap.ts';
+import type { DataDirectory } from '../../storage/directory/directory.ts';
+import type { Disk } from '../../storage/disk/disk.ts';
+import { Formation } from './formation.ts';
+import type { FoundingRules } from './next-step.ts';
+
+/** How long another server may take to answer. */
+const ASK_TIMEOUT_MS = 2000;
+
+/** The parts that `ClusterSearch` works with. */
+export interface ClusterSearchParts {
+  readonly config: Config;
+  readonly version: string;
+  readonly identity: Identity;
+  readonly directory: DataDirectory;
+  readonly disk: Disk;
+  /** Connects to the other servers. */
+  readonly dial: Dial;
+  readonly logger: Logger;
+  /** Called when this server waits for others, and when the reason changes. */
+  readonly onWaiting: ((because: string) => void) | undefined;
+}
+
+/** Finds or founds the cluster of a server that was started with --cluster and has no data. Raft begins only afterwards. */
+export class ClusterSearch {
+  readonly #parts: ClusterSearchParts;
+  readonly #formation: Formation;
+
+  /** Undefined when the server needs no search: it has data, has joined a cluster, or was started without --cluster. */
+  static async of(parts: ClusterSearchParts): Promise<ClusterSearch | undefined> {
+    const { config, directory, disk } = parts;
+    if (config.cluster === undefined || !(await isFresh(disk, directory.path))) return undefined;
+    const { entries, isOneName } = await listedServers(config);
+    const atLeast = isOneName ? config.voters : entries.length;
+    return (await directory.joining()) ? new ClusterSearch(parts, atLeast) : undefined;
+  }
+
+  private constructor(parts: ClusterSearchParts, atLeast: number) {
+    const { config, dial, identity, logger, version } = parts;
+    const { cluster = [], newCluster, standbys, voters, witness } = config;
+    const rules: FoundingRules = { atLeast, standbys, voters };
+    this.#parts = parts;
+    this.#formation = new Formation({
+      self: { ...identity, version, list: [...cluster].sort(), newCluster, isWitness: witness },
+      rules,
+      entries: async () => (await listedServers(config)).entries,
+      ask: (address, proposal) => ask(dial, address, proposal),
+      newName: newClusterName,
+      clock: nodeClock,
+      waiting: (because) => {
+        logger.info({ because }, 'this server waits for its cluster');
+        parts.onWaiting?.(because);
+      },
+    });
+  }
+
+  /** Why this server still waits. Empty at first. */
+  get because(): string {
+    return this.#formation.because;
+  }
+
+  /** Answers another server, while this one has no cluster. */
+  report(proposal: Founding | undefined): Report {
+    return this.#formation.answer(proposal);
+  }
+
+  /** Resolves when the data directory belongs to a cluster. Rejects when `signal` is aborted. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { directory, disk, identity, logger } = this.#parts;
+    const way = await this.#formation.run(signal);
+    if (way.kind === 'join') {
+      const { cluster } = way;
+      if (cluster !== undefined) await directory.writeFounding({ cluster, founders: [] });
+      return;
+    }
+    const { founding } = way;
+    const { cluster, founders } = founding;
+    // The log comes last: with a log, this server is a member. A crash before it leaves a server without a cluster.
+    await directory.writeFounding(founding);
+    await directory.writeCluster(founders);
+    await bootstrap(disk, directory.path, { servers: founders });
+    await directory.markJoining(false);
+    logger.info({ cluster, id: identity.id, founders }, 'founded a cluster');
+  }
+}
+
+/** Asks another server. Answers in its place if it is a C server or an older dqlited. */
+async function ask(
+  dial: Dial,
+  address: string,
+  proposal: Founding | undefined,
+): Promise<Report | undefined> {
+  const signal = AbortSignal.timeout(ASK_TIMEOUT_MS);
+  try {
+    return await reportOf(address, proposal, signal, dial);
+  } catch (error) {
+    if (!isUnknownRequest(error)) return undefined;
+  }
+  try {
+    const leader = await leaderKnownBy(address, signal, dial);
+    const named = leader && { id: leader.id as ServerId, address: leader.address };
+    return { version: '', id: 0n as ServerId, address, state: 'member', leader: named };
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    return undefined;
+  }
+}

@@ -1,0 +1,64 @@
+import type { Dial } from '../../../packages/client/src/socket.ts';
+import { reportOf } from '../../admin/cluster.ts';
+import { isListening } from '../../admin/listening.ts';
+import { DqliteError } from '../../base/errors.ts';
+import type { ServerId } from '../../base/ids.ts';
+import type { ClusterView } from '../../gateway/ports/cluster-view.ts';
+import { type Config, electionTimeoutMs } from '../../operations/settings/config.ts';
+import type { MemberLog } from '../../protocol/responses.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { RaftNodeStatus } from '../consensus/raft-node.ts';
+import type { RaftThread } from '../raft-thread/raft-thread.ts';
+import { logsOfMembers } from './follower-watch.ts';
+import { LeaderInquiry } from './leader-inquiry.ts';
+import { NewestEntryQuestions } from './newest-entry.ts';
+
+/** How long a server may take to say who it is. */
+const REPORT_TIMEOUT_MS = 2000;
+
+/** The parts that `clusterView` works with. */
+export interface ClusterViewParts extends Pick<ClusterView, 'report'> {
+  readonly config: Config;
+  readonly self: ServerId;
+  readonly raft: RaftThread;
+  /** Connects to the other servers. */
+  readonly dial: Dial;
+  /** Aborted when this server stops. */
+  readonly signal: AbortSignal;
+}
+
+/** Answers the questions of clients and servers about this cluster. */
+export function clusterView(parts: ClusterViewParts): ClusterView {
+  const { config, dial, raft, report, self, signal } = parts;
+  const { consensus } = raft;
+  const inquiry = new LeaderInquiry({ self, consensus, clock: nodeClock, dial, signal });
+  const newestEntry = new NewestEntryQuestions({ consensus, dial, signal });
+  return {
+    report,
+    newestEntry: () => newestEntry.ask(),
+    serverAt: async (address) => {
+      const inTime = () => AbortSignal.any([signal, AbortSignal.timeout(REPORT_TIMEOUT_MS)]);
+      const timeout = inTime();
+      const found = await reportOf(address, undefined, timeout, dial).catch(() => undefined);
+      if (found !== undefined || !timeout.aborted) return found;
+      return (await isListening(address, inTime()).catch(() => false)) ? 'stalled' : undefined;
+    },
+    isConnected: async (id) => {
+      const { peers } = await raft.status().catch(() => ({ peers: [] }));
+      return peers.some((peer) => peer.id === id && peer.inbound);
+    },
+    findLeader: () => inquiry.findLeader(),
+    memberLogs: async () => {
+      const status = await raft.status().catch(() => {
+        // Raft has stopped, because this server stops.
+        throw DqliteError.of('notLeader');
+      });
+      return memberLogs(config, status);
+    },
+  };
+}
+
+/** How well the logs of the members follow the log of this server. Empty unless this server leads. */
+export function memberLogs(config: Config, { raft }: RaftNodeStatus): MemberLog[] {
+  return raft === undefined ? [] : logsOfMembers(raft, nodeClock.now(), electionTimeoutMs(config));
+}

@@ -1,0 +1,271 @@
+import type { Readable } from 'node:stream';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import { WireError } from '../../base/errors.ts';
+import { PeerFramer, type PeerItem, type SnapshotChunk } from '../../protocol/peer-framer.ts';
+import type { InstallSnapshotHeader } from '../../protocol/peer-messages.ts';
+import type {
+  EndSnapshot,
+  LackingPages,
+  OfferSnapshot,
+  PageContents,
+  PageHashes,
+} from '../../protocol/snapshot-messages.ts';
+import type { Sender } from '../../raft/events.ts';
+import type { ArrivingContent, RaftStore, TransportEvents } from '../../raft/ports.ts';
+import { type OwnPagesUse, SnapshotAssembly } from '../catch-up/snapshot-assembly.ts';
+import type { PeerLimits } from './peer-limits.ts';
+import { SnapshotInflow } from './peer-snapshot-inflow.ts';
+
+/** The parts that all connections from other servers share. */
+export interface ConnectionParts {
+  readonly limits: PeerLimits;
+  readonly clock: Clock;
+  readonly store: Pick<RaftStore, 'receiveSnapshot'>;
+  readonly events: Omit<TransportEvents, 'unreachable' | 'disconnected'> & {
+    /** The peer lacks pages of the snapshot that this server sends. */
+    lacksPages(from: Sender, answer: LackingPages): void;
+  };
+  /** Sends such an answer of this server. */
+  readonly answer: (to: Sender, answer: LackingPages) => void;
+  readonly ownPages: OwnPagesUse;
+  /** Called while a long message arrives. It is held in memory until it is complete. */
+  readonly gathering: () => void;
+}
+
+/** A snapshot that arrives: whole through `inflow`, or in pages. */
+interface Installing {
+  readonly header: Omit<InstallSnapshotHeader, 'kind'>;
+  readonly inflow?: SnapshotInflow;
+  readonly assembly?: SnapshotAssembly;
+}
+
+/** `gathering` is called when more than this has arrived of a message. */
+const LONG_BYTES = 1024 * 1024;
+/** How often the leader hears that its snapshot is being stored. */
+const STORING_INTERVAL_MS = 500;
+/** How often Raft hears that a snapshot is still arriving. */
+const ARRIVING_INTERVAL_MS = 50;
+
+/**
+ * A connection from another server. Reads its messages and hands them to Raft in order. Nothing is sent on it: answers leave
+ * through the `PeerLink` to that server. Bytes that are not a message end the connection.
+ */
+export class PeerConnection {
+  readonly sender: Sender;
+  readonly #stream: Readable;
+  readonly #parts: ConnectionParts;
+  readonly #ended: (error: Error | undefined) => void;
+  readonly #framer = new PeerFramer();
+  #over = false;
+  /** This server reads from no peer at present: see `pause`. */
+  #paused = false;
+  #installing: Installing | undefined;
+  /** A snapshot has arrived completely. Later messages wait until it is on disk. */
+  #storing = false;
+  #arrivingAt = Number.NEGATIVE_INFINITY;
+
+  /** @param ended called once at the end, with an error if there is one to log. Not called after `destroy`. */
+  constructor(
+    stream: Readable,
+    sender: Sender,
+    parts: ConnectionParts,
+    ended: (error: Error | undefined) => void,
+  ) {
+    this.#stream = stream;
+    this.sender = sender;
+    this.#parts = parts;
+    this.#ended = ended;
+  }
+
+  /** Starts to read. @param leftover bytes that have arrived after CONNECT */
+  start(leftover: Buffer, paused: boolean): void {
+    this.#paused = paused;
+    this.#stream.on('data', (chunk: Buffer) => this.#received(chunk));
+    this.#stream.on('error', () => this.#end(undefined));
+    this.#stream.on('close', () => this.#end(undefined));
+    this.#stream.on('end', () => this.#end(undefined));
+    if (leftover.length > 0) this.#framer.push(leftover);
+    this.#goOn();
+  }
+
+  pause(): void {
+    this.#paused = true;
+    this.#stream.pause();
+  }
+
+  resume(): void {
+    this.#paused = false;
+    this.#goOn();
+  }
+
+  destroy(): void {
+    if (this.#over) return;
+    this.#over = true;
+    this.#stream.destroy();
+    const error = new Error('the connection ended in the middle of a snapshot');
+    this.#installing?.inflow?.fail(error);
+    this.#installing?.assembly?.fail(error);
+  }
+
+  /** How many bytes have arrived of a message that is not complete. */
+  get unfinishedBytes(): number {
+    return this.#framer.bufferedBytes;
+  }
+
+  /** Ends the connection and reports `error`. */
+  fail(error: Error): void {
+    this.#end(error);
+  }
+
+  #received(chunk: Buffer): void {
+    this.#framer.push(chunk);
+    this.#goOn();
+    if (this.#framer.bufferedBytes > LONG_BYTES) this.#parts.gathering();
+  }
+
+  /** Handles the messages that have arrived, unless they must wait. Then reads on, or pauses the stream. */
+  #goOn(): void {
+    while (this.#mayHandle()) {
+      const item = this.#nextItem();
+      if (item === undefined) break;
+      this.#handle(item);
+    }
+    if (this.#over) return;
+    if (this.#mayHandle()) this.#stream.resume();
+    else this.#stream.pause();
+  }
+
+  /** The next message or piece of a snapshot. Undefined when more bytes are needed, or when the bytes are not a message. */
+  #nextItem(): PeerItem | undefined {
+    try {
+      return this.#framer.next();
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error;
+      this.#end(error);
+      return undefined;
+    }
+  }
+
+  #mayHandle(): boolean {
+    if (this.#over || this.#paused || this.#storing) return false;
+    const queuedBytes = this.#installing?.inflow?.queuedBytes ?? 0;
+    return queuedBytes < this.#parts.limits.snapshotQueuedBytes;
+  }
+
+  #handle(item: PeerItem): void {
+    switch (item.kind) {
+      case 'installSnapshot': {
+        const inflow = new SnapshotInflow(() => this.#goOn());
+        const assembly = this.#installing?.assembly;
+        if (assembly === undefined) this.#startSnapshot({ header: item, inflow }, inflow);
+        else {
+          this.#installing = { header: item, assembly, inflow };
+          assembly.receiveWhole(inflow);
+        }
+        return;
+      }
+      case 'offerSnapshot':
+        this.#startAssembly(item);
+        return;
+      case 'snapshotChunk':
+        this.#takeChunk(item);
+        return;
+      case 'pageHashes':
+      case 'pageContents':
+      case 'endSnapshot':
+        this.#takePages(item);
+        return;
+      case 'lackingPages':
+        this.#parts.events.lacksPages(this.sender, item);
+        return;
+      default:
+        this.#parts.events.received(this.sender, item);
+    }
+  }
+
+  #takeChunk({ bytes, last }: SnapshotChunk): void {
+    const installing = this.#installing;
+    const inflow = installing?.inflow;
+    assert(inflow !== undefined, 'the framer returns snapshot bytes only after their header');
+    this.#arriving(installing);
+    if (bytes.length > 0) inflow.push(bytes);
+    if (!last) return;
+    this.#storing = true;
+    inflow.end();
+    if (installing?.assembly !== undefined) this.#tellStoring(installing.assembly);
+  }
+
+  #takePages(message: PageHashes | PageContents | EndSnapshot): void {
+    const assembly = this.#installing?.assembly;
+    if (assembly === undefined) {
+      this.#end(new Error(`${message.kind} without a snapshot`));
+      return;
+    }
+    this.#arriving(this.#installing);
+    assembly.receive(message);
+    if (message.kind !== 'endSnapshot') return;
+    this.#storing = true;
+    this.#tellStoring(assembly);
+  }
+
+  /** Storing a large snapshot may take minutes. Without a sign of life the leader would close the connection. */
+  #tellStoring(assembly: SnapshotAssembly): void {
+    if (this.#over || this.#installing?.assembly !== assembly) return;
+    this.#parts.answer(this.sender, assembly.signOfLife);
+    this.#parts.clock.after(STORING_INTERVAL_MS, () => this.#tellStoring(assembly));
+  }
+
+  #startAssembly(offer: OfferSnapshot): void {
+    const { answer, ownPages } = this.#parts;
+    const assembly = new SnapshotAssembly(offer, (found) => answer(this.sender, found), ownPages);
+    this.#startSnapshot({ header: offer, assembly }, (own) => assembly.content(own));
+  }
+
+  #startSnapshot(installing: Installing, content: ArrivingContent): void {
+    const { header } = installing;
+    const { snapshotBytes } = this.#parts.limits;
+    if (this.#installing !== undefined) {
+      this.#end(new Error('a snapshot in the middle of another one'));
+      return;
+    }
+    if (header.dataSize > snapshotBytes) {
+      this.#end(new Error(`a snapshot of ${header.dataSize} bytes, more than ${snapshotBytes}`));
+      return;
+    }
+    this.#installing = installing;
+    this.#arrivingAt = Number.NEGATIVE_INFINITY;
+    this.#arriving(installing);
+    const meta = {
+      index: header.lastIndex,
+      term: header.lastTerm,
+      configuration: header.configuration,
+      configurationIndex: header.configurationIndex,
+    };
+    this.#parts.store.receiveSnapshot(meta, content).then(
+      (snapshot) => {
+        if (this.#over) return snapshot.data.release();
+        this.#installing = undefined;
+        this.#storing = false;
+        const message = { kind: 'installSnapshot', term: header.term, snapshot } as const;
+        this.#parts.events.received(this.sender, message);
+        this.#goOn();
+      },
+      (error) => this.#end(error as Error),
+    );
+  }
+
+  #arriving(installing: Installing | undefined): void {
+    if (installing === undefined) return;
+    const now = this.#parts.clock.now();
+    if (now - this.#arrivingAt < ARRIVING_INTERVAL_MS) return;
+    this.#arrivingAt = now;
+    this.#parts.events.snapshotArriving(this.sender, installing.header.term);
+  }
+
+  #end(error: Error | undefined): void {
+    if (this.#over) return;
+    this.destroy();
+    this.#ended(error);
+  }
+}

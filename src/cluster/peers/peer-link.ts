@@ -1,0 +1,362 @@
+import { assert } from '../../base/assert.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { Instant, ServerId, Term } from '../../base/ids.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import {
+  encodePeerMessage,
+  type InstallSnapshotHeader,
+  type WirePeerMessage,
+} from '../../protocol/peer-messages.ts';
+import type { LackingPages } from '../../protocol/snapshot-messages.ts';
+import type { SnapshotData } from '../../raft/types.ts';
+import { SnapshotOffer } from '../catch-up/snapshot-offer.ts';
+import type { Dial } from './peer-dial.ts';
+import type { PeerLimits } from './peer-limits.ts';
+import { PeerOutlet } from './peer-outlet.ts';
+import { PeerQueue } from './peer-queue.ts';
+
+/** The parts that all links of a server share. */
+export interface LinkParts {
+  /** The first bytes on every link: see `introduction`. */
+  readonly introduction: (to: ServerId) => Buffer;
+  readonly limits: PeerLimits;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly dial: Dial;
+  readonly logger: Logger;
+  /** Called when messages to this peer may have been lost. */
+  readonly unreachable: (peer: ServerId) => void;
+}
+
+/** `idle`: there is no connection, and the next message opens one. `waiting`: a pause after a failed attempt to connect. */
+export type LinkState = 'idle' | 'connecting' | 'open' | 'waiting' | 'closed';
+
+/**
+ * The connection from this server to one peer. The first message opens the connection. When it breaks, the link connects
+ * again. It only sends: the answers come on the connection that the peer opens.
+ */
+export class PeerLink {
+  readonly #id: ServerId;
+  readonly #parts: LinkParts;
+  readonly #logger: Logger;
+  readonly #queue: PeerQueue;
+  #address: string;
+  #state: LinkState = 'idle';
+  #outlet: PeerOutlet | undefined;
+  #timer: Timer | undefined;
+  #failures = 0;
+  #lastError: Error | undefined;
+  #scheduled = false;
+  #openedAt = 0 as Instant;
+  #hurriedAt: number | undefined;
+  #askedAt: number | undefined;
+  #streaming: { readonly term: Term; offer?: SnapshotOffer } | undefined;
+  #whenDecided: ((outlet: PeerOutlet | undefined) => void)[] = [];
+
+  constructor(id: ServerId, address: string, parts: LinkParts) {
+    this.#id = id;
+    this.#address = address;
+    this.#parts = parts;
+    this.#queue = new PeerQueue(parts.limits);
+    this.#logger = parts.logger.child({ peer: id });
+  }
+
+  get state(): LinkState {
+    return this.#state;
+  }
+
+  get address(): string {
+    return this.#address;
+  }
+
+  get queuedBytes(): number {
+    return this.#queue.bytes;
+  }
+
+  get lastError(): Error | undefined {
+    return this.#lastError;
+  }
+
+  /** Sends a message at the end of this turn. Drops messages that would be out of date before they could leave. */
+  send(message: WirePeerMessage): void {
+    if (this.#state === 'closed') return;
+    if (this.#streaming !== undefined && message.term > this.#streaming.term)
+      this.abandonSnapshot();
+    if (!this.#queue.push(message)) {
+      this.#parts.unreachable(this.#id);
+      return;
+    }
+    if (message.kind === 'appendEntries' || message.kind === 'requestVote') {
+      this.#askedAt ??= this.#parts.clock.now();
+    }
+    if (this.#state === 'idle') this.#connect();
+    else this.#flushSoon();
+  }
+
+  /** Sends the waiting messages now, unless a write or a snapshot is under way. */
+  flush(): void {
+    const outlet = this.#outlet;
+    if (this.#state !== 'open' || outlet === undefined || this.#streaming !== undefined) return;
+    if (outlet.writing) return;
+    const batch = this.#queue.take(this.#parts.limits.writeBytes);
+    if (batch.length > 0) outlet.write(batch, () => this.flush());
+  }
+
+  /**
+   * Sends a snapshot. Resolves to whether all its bytes have left. Meanwhile other messages wait, and only the newest
+   * message of each kind is kept. Returns false at once when another snapshot is under way.
+   * @param comparesPages the peer can say which pages it lacks: only these are sent
+   */
+  async sendSnapshot(
+    header: InstallSnapshotHeader,
+    data: SnapshotData,
+    comparesPages = false,
+  ): Promise<boolean> {
+    if (this.#streaming !== undefined || this.#state === 'closed') return false;
+    const streaming = { term: header.term };
+    this.#streaming = streaming;
+    this.#queue.keepNewest();
+    this.#queue.holding = true;
+    const outlet = await this.#opened();
+    const whole =
+      outlet !== undefined &&
+      (await this.#sendAll(outlet, () =>
+        comparesPages ? this.#offer(outlet, header, data) : this.#stream(outlet, header, data),
+      ));
+    this.#streaming = undefined;
+    this.#queue.holding = this.#state === 'waiting';
+    const { restoreTimeoutMs, silenceTimeoutMs } = this.#parts.limits;
+    if (whole) this.#askedAt = this.#parts.clock.now() + restoreTimeoutMs - silenceTimeoutMs;
+    this.flush();
+    return whole;
+  }
+
+  /** Ends a snapshot that is under way. The protocol has no message for this, so the connection is closed. */
+  abandonSnapshot(): void {
+    if (this.#streaming === undefined) return;
+    if (this.#state === 'open')
+      this.#outlet?.fail(new Error('the snapshot is not needed any more'));
+    else this.#decide(undefined);
+  }
+
+  /** The peer has answered which pages of a snapshot it lacks. */
+  lacksPages(answer: LackingPages): void {
+    this.#streaming?.offer?.answered(answer);
+  }
+
+  /** Connects to the peer at this address from now on. */
+  moveTo(address: string): void {
+    if (address === this.#address) return;
+    this.#address = address;
+    this.#failures = 0;
+    if (this.#outlet !== undefined) this.#lost(this.#outlet, new Error('the address has changed'));
+    if (this.#state === 'waiting') this.#connect();
+  }
+
+  /** A message from this peer has arrived, so the peer is alive. */
+  heard(): void {
+    this.#askedAt = undefined;
+  }
+
+  /**
+   * The peer has opened a new connection to this server. It may have lost this link too, without a sign on this side. So
+   * this link connects again.
+   */
+  suspect(): void {
+    const age = this.#parts.clock.now() - this.#openedAt;
+    if (this.#state !== 'open' || this.#streaming !== undefined) return;
+    // A new link is left alone. Otherwise each server would connect again because the other does, forever.
+    if (age < 3 * this.#parts.limits.stableAfterMs || this.#outlet === undefined) return;
+    this.#lost(this.#outlet, new Error('the peer has connected again'));
+  }
+
+  /**
+   * The peer has connected to this server, so it is there again. A pause before the next attempt to connect ends now. This helps only
+   * once in a while: two servers whose links break at once must not make each other connect without end.
+   */
+  hurry(): void {
+    const { clock, limits } = this.#parts;
+    const isTooSoon =
+      clock.now() - (this.#hurriedAt ?? -limits.stableAfterMs) < limits.stableAfterMs;
+    if (this.#state !== 'waiting' || isTooSoon) return;
+    this.#hurriedAt = clock.now();
+    // The peer may connect a moment before it listens.
+    this.#failures = 0;
+    this.#timer?.cancel();
+    this.#retry();
+  }
+
+  close(): void {
+    this.#state = 'closed';
+    this.#timer?.cancel();
+    this.#queue.clear();
+    const outlet = this.#outlet;
+    this.#outlet = undefined;
+    outlet?.destroy();
+    this.#streaming?.offer?.fail(new Error('the link was closed'));
+    this.#decide(undefined);
+  }
+
+  #connect(): void {
+    const { dial, limits, clock } = this.#parts;
+    this.#state = 'connecting';
+    this.#queue.holding = this.#streaming !== undefined;
+    this.#timer?.cancel();
+    let outlet: PeerOutlet;
+    try {
+      outlet = new PeerOutlet(dial(this.#address), limits, clock, {
+        opened: () => this.#open(outlet),
+        failed: (error) => this.#lost(outlet, error),
+        silentSince: () => (this.#streaming === undefined ? this.#askedAt : undefined),
+      });
+    } catch (error) {
+      this.#retryLater(error as Error);
+      return;
+    }
+    this.#outlet = outlet;
+    this.#timer = clock.after(limits.connectTimeoutMs, () => {
+      outlet.fail(new Error(`no connection within ${limits.connectTimeoutMs} ms`));
+    });
+  }
+
+  #open(outlet: PeerOutlet): void {
+    if (outlet !== this.#outlet) return;
+    this.#timer?.cancel();
+    this.#state = 'open';
+    this.#openedAt = this.#parts.clock.now();
+    if (this.#askedAt !== undefined) this.#askedAt = this.#openedAt;
+    this.#logger.debug({ address: this.#address }, 'connected to peer');
+    const { introduction, limits } = this.#parts;
+    const first = this.#streaming === undefined ? this.#queue.take(limits.writeBytes) : [];
+    outlet.write([introduction(this.#id), ...first], () => this.flush());
+    this.#decide(outlet);
+  }
+
+  /** The connection broke or could not be opened. Connects again: at once after a stable link, otherwise after a pause. */
+  #lost(outlet: PeerOutlet, error: Error): void {
+    if (outlet !== this.#outlet) return;
+    const { clock, limits } = this.#parts;
+    const wasOpen = this.#state === 'open';
+    const wasStable = wasOpen && clock.now() - this.#openedAt >= limits.stableAfterMs;
+    this.#timer?.cancel();
+    this.#outlet = undefined;
+    this.#askedAt = undefined;
+    outlet.destroy();
+    this.#streaming?.offer?.fail(error);
+    if (wasOpen)
+      this.#logger.info({ address: this.#address, reason: error.message }, 'link to peer broke');
+    if (!wasStable) {
+      this.#retryLater(error);
+      return;
+    }
+    this.#lastError = error;
+    this.#failures = 0;
+    this.#queue.keepNewest();
+    this.#connect();
+    this.#parts.unreachable(this.#id);
+  }
+
+  #retryLater(error: Error): void {
+    const { clock, limits, random } = this.#parts;
+    this.#state = 'waiting';
+    this.#lastError = error;
+    // Servers that start at the same time ask each other who leads, and a peer may listen a moment later. Later, old messages are of no use.
+    if (this.#failures < limits.retriesWithMessages) this.#queue.keepNewest();
+    else this.#queue.clear();
+    this.#queue.holding = true;
+    const longest = Math.min(limits.firstRetryMs * 2 ** this.#failures, limits.longestRetryMs);
+    this.#failures = Math.min(this.#failures + 1, 16);
+    const delayMs = random.int(Math.ceil(longest / 2), longest);
+    this.#logger.debug(
+      { address: this.#address, delayMs, reason: error.message },
+      'cannot reach peer',
+    );
+    this.#timer?.cancel();
+    this.#timer = clock.after(delayMs, () => this.#retry());
+    this.#decide(undefined);
+    this.#parts.unreachable(this.#id);
+  }
+
+  /** Connects again only if messages wait. So this server does not connect to a removed member forever. */
+  #retry(): void {
+    this.#state = 'idle';
+    this.#queue.holding = this.#streaming !== undefined;
+    if (this.#queue.length > 0 || this.#whenDecided.length > 0) this.#connect();
+  }
+
+  /** All messages of one turn of the event loop leave in one write. */
+  #flushSoon(): void {
+    if (this.#scheduled || this.#state !== 'open') return;
+    this.#scheduled = true;
+    this.#parts.clock.nextTurn(() => {
+      this.#scheduled = false;
+      this.flush();
+    });
+  }
+
+  /** Resolves to the open connection. Resolves to undefined when the present attempt to connect, or the next one, fails. */
+  #opened(): Promise<PeerOutlet | undefined> {
+    if (this.#state === 'open') return Promise.resolve(this.#outlet);
+    return new Promise((resolve) => {
+      this.#whenDecided.push(resolve);
+      if (this.#state === 'idle') this.#connect();
+    });
+  }
+
+  /** Reports to `#opened` whether the connection could be opened. */
+  #decide(outlet: PeerOutlet | undefined): void {
+    for (const resolve of this.#whenDecided.splice(0)) resolve(outlet);
+  }
+
+  async #sendAll(outlet: PeerOutlet, send: () => Promise<void>): Promise<boolean> {
+    try {
+      await send();
+      return true;
+    } catch (error) {
+      // The peer still waits for the rest of the snapshot. Only a closed connection tells it to stop.
+      this.#lost(outlet, error as Error);
+      return false;
+    }
+  }
+
+  /** Sends the whole snapshot. */
+  async #stream(
+    outlet: PeerOutlet,
+    header: InstallSnapshotHeader,
+    data: SnapshotData,
+  ): Promise<void> {
+    await outlet.writeWhole(Buffer.concat(encodePeerMessage(header)));
+    let sent = 0;
+    for await (const chunk of data.chunks()) {
+      sent += chunk.length;
+      assert(sent <= header.dataSize, 'a snapshot is longer than it said');
+      await outlet.writeWhole(chunk);
+    }
+    assert(sent === header.dataSize, 'a snapshot is shorter than it said');
+  }
+
+  /** Sends the pages of the snapshot that the peer lacks. */
+  async #offer(
+    outlet: PeerOutlet,
+    header: InstallSnapshotHeader,
+    data: SnapshotData,
+  ): Promise<void> {
+    const { clock, limits, random } = this.#parts;
+    let sentBytes = 0;
+    const offer = new SnapshotOffer({
+      ...{ header, data, clock },
+      offer: random.int(1, 2 ** 31),
+      answerTimeoutMs: limits.writeTimeoutMs,
+      write: (message) => {
+        const bytes = Buffer.concat(encodePeerMessage(message));
+        sentBytes += bytes.length;
+        return outlet.writeWhole(bytes);
+      },
+    });
+    if (this.#streaming !== undefined) this.#streaming.offer = offer;
+    if (!(await offer.send())) return this.#stream(outlet, header, data);
+    const { dataSize: sizeBytes, lastIndex: index } = header;
+    this.#logger.info({ index, sizeBytes, sentBytes }, 'sent the pages that the peer lacked');
+  }
+}

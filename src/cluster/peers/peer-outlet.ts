@@ -1,0 +1,188 @@
+import { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { readyEventOf } from '../../../packages/client/src/tls.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { canWriteDirectly, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
+import type { PeerLimits } from './peer-limits.ts';
+
+/** What an outlet tells its link, and asks it. */
+export interface OutletEvents {
+  opened(): void;
+  /** Called once when the connection fails. Not called after `destroy`. */
+  failed(error: Error): void;
+  /** Since when the peer owes an answer. Undefined when it owes none. */
+  silentSince(): number | undefined;
+}
+
+/**
+ * One connection to a peer, for writing. There is one write at a time. The connection is closed when the kernel does not
+ * take a write in time, or when the peer does not answer in time. The kernel itself would notice a lost peer after fifteen
+ * minutes.
+ */
+export class PeerOutlet {
+  readonly #stream: Duplex;
+  readonly #limits: PeerLimits;
+  readonly #clock: Clock;
+  readonly #events: OutletEvents;
+  #watch: Timer | undefined;
+  /** Writes without Node's stream. Undefined where this is not possible. */
+  #writer: SocketWriter | undefined;
+  #over = false;
+  #finishing = false;
+  #finishedMeanwhile = false;
+  #writingSince: number | undefined;
+  #done: ((error: Error | undefined) => void) | undefined;
+  #whenIdle: (() => void)[] = [];
+
+  constructor(stream: Duplex, limits: PeerLimits, clock: Clock, events: OutletEvents) {
+    this.#stream = stream;
+    this.#limits = limits;
+    this.#clock = clock;
+    this.#events = events;
+    stream.once(readyEventOf(stream), () => {
+      if (this.#over) return;
+      this.#writer = this.#directWriter();
+      this.#events.opened();
+      this.#check();
+    });
+    stream.on('error', (error) => this.fail(error));
+    stream.on('close', () => this.fail(new Error('closed by peer')));
+    // The peer sends nothing on this connection. Reading is needed to notice its end.
+    stream.resume();
+  }
+
+  get writing(): boolean {
+    return this.#writingSince !== undefined;
+  }
+
+  /** Writes the buffers, and then calls `done`. Do not call this while `writing`. */
+  write(buffers: readonly Uint8Array[], done: () => void): void {
+    // The time limit applies to each part. So a long message on a slow network does not count as a lost peer.
+    const [part, rest] = splitAt(buffers, this.#limits.writeBytes);
+    this.#writeOnce(part, (error) => {
+      if (error !== undefined) return;
+      if (rest.length > 0) this.write(rest, done);
+      else done();
+    });
+  }
+
+  /** Waits for other writes, then writes all bytes. Rejects when the connection ends before. */
+  async writeWhole(bytes: Uint8Array): Promise<void> {
+    const limit = this.#limits.writeBytes;
+    for (let from = 0; from < bytes.length; from += limit) {
+      while (this.writing) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
+      await new Promise<void>((resolve, reject) => {
+        this.#writeOnce([bytes.subarray(from, from + limit)], (error) =>
+          error === undefined ? resolve() : reject(error),
+        );
+      });
+    }
+  }
+
+  /** Closes the connection and reports `error`. */
+  fail(error: Error): void {
+    if (this.#over) return;
+    this.destroy(error);
+    this.#events.failed(error);
+  }
+
+  /** Closes the connection. `failed` is not called. */
+  destroy(error = new Error('connection closed')): void {
+    if (this.#over) return;
+    this.#over = true;
+    this.#watch?.cancel();
+    this.#stream.destroy();
+    this.#finishWrite(error);
+  }
+
+  #writeOnce(buffers: readonly Uint8Array[], done: (error: Error | undefined) => void): void {
+    assert(!this.writing, 'one write at a time');
+    if (this.#over) {
+      done(new Error('connection closed'));
+      return;
+    }
+    this.#writingSince = this.#clock.now();
+    this.#done = done;
+    if (this.#writer === undefined) this.#writeToStream(buffers);
+    // When the stream has ended or failed, nothing was written. The events of the stream report it.
+    else if (this.#writer.writeAll(buffers) && this.#stream.writable) this.#finishNow();
+  }
+
+  #directWriter(): SocketWriter | undefined {
+    if (!(this.#stream instanceof Socket) || !canWriteDirectly(this.#stream)) return undefined;
+    return new SocketWriter(this.#stream, () => {
+      if (!this.#over) this.#finishNow();
+    });
+  }
+
+  #writeToStream(buffers: readonly Uint8Array[]): void {
+    let left = buffers.length;
+    this.#stream.cork();
+    for (const buffer of buffers) {
+      this.#stream.write(buffer, () => {
+        left--;
+        if (left === 0 && !this.#over) this.#finishWrite(undefined);
+      });
+    }
+    this.#stream.uncork();
+  }
+
+  /**
+   * Ends a write that the kernel took at once. `done` may start the next write, which may end at once too. This loop keeps
+   * such writes from calling each other recursively.
+   */
+  #finishNow(): void {
+    if (this.#finishing) {
+      this.#finishedMeanwhile = true;
+      return;
+    }
+    this.#finishing = true;
+    do {
+      this.#finishedMeanwhile = false;
+      this.#finishWrite(undefined);
+    } while (this.#finishedMeanwhile && !this.#over);
+    this.#finishing = false;
+  }
+
+  #finishWrite(error: Error | undefined): void {
+    const done = this.#done;
+    this.#done = undefined;
+    this.#writingSince = undefined;
+    done?.(error);
+    for (const run of this.#whenIdle.splice(0)) run();
+  }
+
+  #check(): void {
+    const { writeTimeoutMs, silenceTimeoutMs } = this.#limits;
+    const now = this.#clock.now();
+    const silentSince = this.#events.silentSince() ?? now;
+    if (now - (this.#writingSince ?? now) >= writeTimeoutMs) {
+      this.fail(new Error(`nothing written for ${writeTimeoutMs} ms`));
+      return;
+    }
+    if (now - silentSince >= silenceTimeoutMs) {
+      this.fail(new Error(`no answer for ${silenceTimeoutMs} ms`));
+      return;
+    }
+    const period = Math.min(writeTimeoutMs, silenceTimeoutMs) / 4;
+    this.#watch = this.#clock.after(period, () => this.#check());
+  }
+}
+
+/** Splits buffers into the first `limit` bytes and the rest. */
+function splitAt(
+  buffers: readonly Uint8Array[],
+  limit: number,
+): readonly [readonly Uint8Array[], readonly Uint8Array[]] {
+  let bytes = 0;
+  for (const [i, buffer] of buffers.entries()) {
+    const room = limit - bytes;
+    if (buffer.length > room) {
+      const first = [...buffers.slice(0, i), buffer.subarray(0, room)];
+      return [first, [buffer.subarray(room), ...buffers.slice(i + 1)]];
+    }
+    bytes += buffer.length;
+  }
+  return [buffers, []];
+}

@@ -1,0 +1,302 @@
+import type { Readable } from 'node:stream';
+import { listedServers } from '../../admin/listed-servers.ts';
+import { assert } from '../../base/assert.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { ServerId, Term } from '../../base/ids.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Random } from '../../base/random.ts';
+import { connectTo } from '../../native/endpoints.ts';
+import type { Outbound, Sender, Transition } from '../../raft/events.ts';
+import type { RaftStore, Transport, TransportEvents } from '../../raft/ports.ts';
+import type { Server, Snapshot } from '../../raft/types.ts';
+import type { OwnPagesUse } from '../catch-up/snapshot-assembly.ts';
+import type { Introduction } from './introduction.ts';
+import { MovedMembers } from './moved-members.ts';
+import { type Newcomer, PeerAdmission } from './peer-admission.ts';
+import { PeerConnection } from './peer-connection.ts';
+import { type Dial, introduction, peerDial } from './peer-dial.ts';
+import type { PeerLimits } from './peer-limits.ts';
+import { type LinkParts, type LinkState, PeerLink } from './peer-link.ts';
+import { type PeerQuestions, questionsWith } from './peer-questions.ts';
+import { WarningLimit } from './peer-warnings.ts';
+
+/** The parts that `Peers` works with. */
+export interface PeersParts {
+  /** Id and address of this server, for CONNECT. The address is exactly that of the cluster's configuration. */
+  readonly self: Sender;
+  readonly limits: PeerLimits;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly store: Pick<RaftStore, 'receiveSnapshot'>;
+  readonly events: TransportEvents;
+  /** Addresses of servers that this server was told to join. */
+  readonly join: readonly string[];
+  /** Connects to other servers. Sockets by default. Tests replace them. */
+  readonly dial?: Dial;
+  /** Asks other servers about their cluster. The client library by default. Tests replace it. */
+  readonly questions?: PeerQuestions;
+}
+
+/** The connections between this server and one peer. */
+export interface PeerStatus {
+  readonly id: ServerId;
+  /** The address to which this server connects. Undefined before the first message to the peer. */
+  readonly address: string | undefined;
+  /** The connection from this server to the peer. */
+  readonly outbound: LinkState;
+  /** Whether the peer is connected to this server. */
+  readonly inbound: boolean;
+  readonly queuedBytes: number;
+  /** Why the outbound connection broke, or could not be opened, the last time. */
+  readonly lastError: string | undefined;
+}
+
+/**
+ * Sends and receives the messages of Raft, in the peer protocol of C dqlite. Two servers have two connections: each server
+ * opens one, and only writes on it. It reads from the connection that the other server has opened.
+ */
+export class Peers implements Transport {
+  readonly #parts: PeersParts;
+  readonly #linkParts: LinkParts;
+  readonly #warnings: WarningLimit;
+  /** Connections to other servers. The link that was used last is at the end. */
+  readonly #links = new Map<ServerId, PeerLink>();
+  /** Connections from other servers. */
+  readonly #inbound = new Map<ServerId, PeerConnection>();
+  readonly #admission: PeerAdmission;
+  readonly #moved: MovedMembers;
+  /** Members that can say which pages of a snapshot they lack. */
+  readonly #comparing = new Set<ServerId>();
+  readonly #ownPages: OwnPagesUse = { allowed: true };
+  #leader: ServerId | undefined;
+  #paused = false;
+  #closed = false;
+
+  constructor(parts: PeersParts) {
+    this.#parts = parts;
+    this.#warnings = new WarningLimit(parts.clock, parts.limits.warningIntervalMs);
+    this.#linkParts = {
+      introduction: (id) => {
+        return introduction(parts.self, id, this.#moved.cluster);
+      },
+      limits: parts.limits,
+      clock: parts.clock,
+      random: parts.random,
+      dial: parts.dial ?? peerDial(connectTo),
+      logger: parts.logger,
+      unreachable: (peer) => parts.events.unreachable(peer),
+    };
+    const questions = parts.questions ?? questionsWith(connectTo);
+    const { join: cluster, self } = parts;
+    const listed = async () => (await listedServers({ address: self.address, cluster })).entries;
+    this.#moved = new MovedMembers({ ...parts, listed, questions });
+    this.#admission = new PeerAdmission({
+      ...parts,
+      questions,
+      moved: this.#moved,
+      admit: (newcomer, address) => this.#admit(newcomer, address),
+      // All refused servers share one limit: a server that connects with a new id each time must not fill the log.
+      refused: (sender, why) => this.#warn(sender, why, 'refused a server', 0n),
+    });
+  }
+
+  send({ to, message }: Outbound): void {
+    if (this.#closed) return;
+    assert(message.kind !== 'installSnapshot', 'snapshots leave by sendSnapshot');
+    this.#linkTo(to).send(message);
+  }
+
+  flush(): void {
+    for (const link of this.#links.values()) link.flush();
+  }
+
+  /** Sends a snapshot. Resolves to whether all its bytes have left. The caller releases the data. */
+  sendSnapshot(to: Server, term: Term, { meta, data }: Snapshot): Promise<boolean> {
+    if (this.#closed) return Promise.resolve(false);
+    const header = {
+      kind: 'installSnapshot',
+      term,
+      lastIndex: meta.index,
+      lastTerm: meta.term,
+      configurationIndex: meta.configurationIndex,
+      configuration: meta.configuration,
+      dataSize: data.sizeBytes,
+    } as const;
+    return this.#linkTo(to).sendSnapshot(header, data, this.#comparing.has(to.id));
+  }
+
+  /** Stops sending snapshots. Only a leader sends snapshots, so call this when this server does not lead any more. */
+  abandonSnapshots(): void {
+    for (const link of this.#links.values()) link.abandonSnapshot();
+  }
+
+  /**
+   * Takes over a connection on which another server has sent CONNECT. Reads it when `PeerAdmission` has admitted the server.
+   * Each member has one such connection: a new one replaces the one before.
+   * @param leftover bytes that have arrived after CONNECT
+   */
+  adopt(stream: Readable, sender: Introduction, leftover: Buffer): void {
+    const why = this.#closed ? undefined : this.#obstacleTo(sender);
+    if (why !== undefined) this.#warn(sender, why, 'refused a server', 0n);
+    if (this.#closed || why !== undefined) stream.destroy();
+    else this.#admission.arrived({ stream, sender, leftover });
+  }
+
+  /** Why this server must not listen to another one, whoever the members are. */
+  #obstacleTo({ cluster, meant }: Introduction): string | undefined {
+    const own = this.#moved.cluster;
+    if (cluster !== undefined && cluster !== (own ?? cluster)) {
+      return `it belongs to cluster ${cluster}, and this server to cluster ${own}`;
+    }
+    // This server has the address that another one had. A vote for that one must not count here.
+    const { id } = this.#parts.self;
+    const isMeant = meant === undefined || meant === id;
+    return isMeant ? undefined : `it wants to reach server ${meant}, and this is server ${id}`;
+  }
+
+  /** Tells this name to other servers from now on, and refuses servers with another name. */
+  useCluster(name: string): void {
+    this.#moved.cluster = name;
+  }
+
+  /** Call this when the members or the leader have changed. */
+  placeChanged(place: Transition): void {
+    this.#leader = place.leader?.id;
+    this.#moved.placeChanged(place);
+    this.#admission.placeChanged(place);
+  }
+
+  /** Stops reading from all peers until `resumeReading`. Used when too many bytes wait for the disk or for the databases. */
+  pauseReading(): void {
+    this.#paused = true;
+    for (const connection of this.#inbound.values()) connection.pause();
+  }
+
+  resumeReading(): void {
+    this.#paused = false;
+    for (const connection of this.#inbound.values()) connection.resume();
+  }
+
+  /** The connections with each peer that this server has, or had. */
+  status(): PeerStatus[] {
+    const ids = new Set([...this.#links.keys(), ...this.#inbound.keys()]);
+    return [...ids].map((id) => {
+      const link = this.#links.get(id);
+      return {
+        id,
+        address: link?.address,
+        outbound: link?.state ?? 'idle',
+        inbound: this.#inbound.has(id),
+        queuedBytes: link?.queuedBytes ?? 0,
+        lastError: link?.lastError?.message,
+      };
+    });
+  }
+
+  /** Closes every connection. */
+  close(): void {
+    this.#closed = true;
+    this.#moved.close();
+    this.#admission.close();
+    for (const link of this.#links.values()) link.close();
+    for (const connection of this.#inbound.values()) connection.destroy();
+    this.#links.clear();
+    this.#inbound.clear();
+  }
+
+  #linkTo(to: Outbound['to']): PeerLink {
+    const { id } = to;
+    const address = this.#moved.addressOf(to);
+    let link = this.#links.get(id);
+    this.#links.delete(id);
+    if (link === undefined) {
+      this.#makeRoomForLink();
+      link = new PeerLink(id, address, this.#linkParts);
+    }
+    this.#links.set(id, link);
+    link.moveTo(address);
+    return link;
+  }
+
+  #makeRoomForLink(): void {
+    const [oldest] = this.#links;
+    if (this.#links.size < this.#parts.limits.links || oldest === undefined) return;
+    oldest[1].close();
+    this.#links.delete(oldest[0]);
+  }
+
+  /** Reads the messages of a member. Answers go to `address`, where the member has proved to be. */
+  #admit(
+    { stream, sender: { comparesPages, id, isWitness }, leftover }: Newcomer,
+    address: string,
+  ): void {
+    this.#moved.found(id, address);
+    if (comparesPages === true) this.#comparing.add(id);
+    else this.#comparing.delete(id);
+    const older = this.#inbound.get(id);
+    if (older !== undefined) {
+      older.destroy();
+      this.#inbound.delete(id);
+      this.#links.get(id)?.suspect();
+    }
+    this.#links.get(id)?.hurry();
+    const sender = { id, address, ...(isWitness && { isWitness }) };
+    const connection = new PeerConnection(stream, sender, this.#connectionParts(), (error) => {
+      const wasNewest = this.#inbound.get(id) === connection;
+      if (wasNewest) this.#inbound.delete(id);
+      if (error !== undefined) {
+        this.#warn(sender, error.message, 'closed the connection of a server');
+      }
+      if (wasNewest) this.#parts.events.disconnected(id);
+    });
+    this.#inbound.set(id, connection);
+    connection.start(leftover, this.#paused);
+  }
+
+  #connectionParts(): ConstructorParameters<typeof PeerConnection>[2] {
+    const { limits, clock, store, events } = this.#parts;
+    return {
+      limits,
+      clock,
+      store,
+      events: {
+        received: (from, message) => {
+          this.#links.get(from.id)?.heard();
+          events.received(from, message);
+        },
+        snapshotArriving: (from, term) => events.snapshotArriving(from, term),
+        lacksPages: (from, answer) => {
+          const link = this.#links.get(from.id);
+          link?.heard();
+          link?.lacksPages(answer);
+        },
+      },
+      answer: (to, answer) => {
+        if (!this.#closed) this.#linkTo(to).send(answer);
+      },
+      ownPages: this.#ownPages,
+      gathering: () => this.#limitUnfinished(),
+    };
+  }
+
+  /**
+   * Closes connections while incomplete messages take too much memory: the one with the longest message first, but never the
+   * leader's. Only leaders need to send long messages.
+   */
+  #limitUnfinished(): void {
+    const held = [...this.#inbound.values()].sort((a, b) => b.unfinishedBytes - a.unfinishedBytes);
+    let bytes = held.reduce((sum, { unfinishedBytes }) => sum + unfinishedBytes, 0);
+    for (const connection of held) {
+      if (bytes <= this.#parts.limits.unfinishedBytes) return;
+      if (connection.sender.id === this.#leader) continue;
+      bytes -= connection.unfinishedBytes;
+      connection.fail(new Error('incomplete messages take too much memory'));
+    }
+  }
+
+  #warn(sender: Sender, reason: string, message: string, about: bigint = sender.id): void {
+    if (!this.#warnings.allows(about)) return;
+    this.#parts.logger.warn({ peer: sender.id, address: sender.address, reason }, message);
+  }
+}

@@ -1,0 +1,74 @@
+import type { Socket } from 'node:net';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { AnswerGroup } from './answer-group.ts';
+import { ClientConnection, type ClientConnectionParts } from './client-connection.ts';
+import { type ClientOrigin, originOf } from './client-origin.ts';
+import { OtherProtocols, type OtherProtocolsParts } from './other-protocols.ts';
+
+/** How often `ClientConnections` checks whether clients are still busy. */
+const POLL_MS = 10;
+/** Clients count as quiet when they have sent nothing for this time. */
+const QUIET_MS = 100;
+
+/** The parts that `ClientConnections` works with. */
+export type ClientConnectionsParts = Omit<
+  ClientConnectionParts,
+  'answerGroup' | 'refusalOf' | 'speaksOther'
+> &
+  Omit<OtherProtocolsParts, 'accept'>;
+
+/** The open connections of this server, and what happens to them when the server stops. */
+export class ClientConnections {
+  readonly #parts: ClientConnectionParts;
+  readonly #open = new Set<ClientConnection>();
+
+  constructor(parts: ClientConnectionsParts) {
+    const accept = (socket: Socket, origin: ClientOrigin) => this.accept(socket, origin);
+    const others = new OtherProtocols({ ...parts, accept });
+    this.#parts = {
+      ...parts,
+      answerGroup: new AnswerGroup(nodeClock),
+      refusalOf: (origin) => others.refusalOf(origin),
+      speaksOther: (...connection) => others.serve(...connection),
+    };
+  }
+
+  /** Serves a socket that was accepted with `pauseOnConnect`. */
+  accept(accepted: Socket, origin = originOf(accepted)): ClientConnection {
+    const connection = new ClientConnection(accepted, origin, this.#parts);
+    this.#open.add(connection);
+    connection.socket.once('close', () => this.#open.delete(connection));
+    return connection;
+  }
+
+  /** Resolves when all clients have their answers and send nothing more, or at `deadline`. */
+  async untilQuiet(deadline: number): Promise<void> {
+    let receivedCount = -1;
+    let activeAt = 0;
+    await until(() => {
+      const now = performance.now();
+      const before = receivedCount;
+      receivedCount = 0;
+      for (const connection of this.#open) receivedCount += connection.receivedCount;
+      if (receivedCount !== before || this.#busy()) activeAt = now;
+      return now - activeAt >= QUIET_MS;
+    }, deadline);
+  }
+
+  /** Reads no more requests. Resolves when all requests that were read are answered, or at `deadline`. */
+  async finishRequests(deadline: number): Promise<void> {
+    for (const connection of this.#open) connection.stopReading();
+    await until(() => !this.#busy(), deadline);
+  }
+
+  #busy(): boolean {
+    return this.#parts.gateway.busySessionCount > 0;
+  }
+}
+
+/** @param deadline an instant of `performance.now` */
+async function until(condition: () => boolean, deadline: number): Promise<void> {
+  while (!condition() && performance.now() < deadline) {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+}

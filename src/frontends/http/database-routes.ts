@@ -1,0 +1,117 @@
+import { isDeepStrictEqual } from 'node:util';
+import { ClientError } from '../../../packages/client/src/errors.ts';
+import { type Dial, dialWithLogin } from '../../../packages/client/src/socket.ts';
+import { DatabaseExists, Databases, NoSuchDatabase } from '../../admin/databases.ts';
+import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
+import { parseAddress } from '../../base/address.ts';
+import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
+import type { Gateway } from '../../gateway/gateway.ts';
+import { anybody } from '../../gateway/ports/access.ts';
+import type { Audit } from '../../operations/observe/audit.ts';
+import { parseJson } from './body/json.ts';
+import { shown } from './body/values.ts';
+import type { Exchange } from './exchange.ts';
+import { HttpError, malformed } from './http-error.ts';
+import { fieldsOf } from './libsql/input.ts';
+import { checkedName } from './named-database.ts';
+import { failureOf } from './plain/failure.ts';
+import type { Route } from './route.ts';
+import { localSocket } from './sessions/local-socket.ts';
+
+/** What the routes for whole databases work with. */
+export interface DatabaseRoutesParts {
+  /** Of this server. */
+  readonly address: string;
+  readonly audit: Pick<Audit, 'record'>;
+  /** Connects to other servers. */
+  readonly dial: Dial;
+  readonly gateway: Gateway;
+}
+
+/** As for `dqlited database`. The work also ends when the client leaves. */
+const TIMEOUT_MS = 3_600_000;
+
+/** Creates, copies and drops databases, at the paths of libSQL's admin API. The work is that of `dqlited database`. */
+export function databaseRoutes(parts: DatabaseRoutesParts): readonly Route[] {
+  const change = (
+    kind: string,
+    method: Route['method'],
+    path: string,
+    work: (databases: Databases, name: string, copy: string) => Promise<void>,
+  ): Route => ({
+    method,
+    path: `/v1/namespaces/:name${path}`,
+    leavesName: true,
+    needs: 'admin',
+    async handle(exchange) {
+      const { identity, names, response, sender } = exchange;
+      const database = checkedName(names.name ?? '');
+      const copy = names.copy && checkedName(names.copy);
+      await refuseOptions(exchange);
+      const ended = new AbortController();
+      const timer = setTimeout(() => ended.abort(), TIMEOUT_MS).unref();
+      response.once('close', () => ended.abort());
+      try {
+        await work(databasesFor(exchange, ended.signal, parts), database, copy ?? '');
+      } catch (error) {
+        throw told(error);
+      } finally {
+        clearTimeout(timer);
+      }
+      const who = { name: identity.name, proof: identity.proof, client: sender?.address };
+      parts.audit.record('database changed', { ...who, kind, database, copy });
+      exchange.json({});
+    },
+  });
+  return [
+    change('create', 'POST', '/create', (databases, name) => databases.create(name)),
+    change('copy', 'POST', '/fork/:copy', (databases, name, copy) =>
+      databases.copy(name, copy, () => {}),
+    ),
+    change('drop', 'DELETE', '', (databases, name) => databases.drop(name)),
+  ];
+}
+
+/** libSQL's server has options such as `dump_url` and `jwt_key`. To ignore one would report success for something that did not happen. */
+async function refuseOptions(exchange: Exchange): Promise<void> {
+  const body = Buffer.from(await exchange.shortText());
+  if (body.length === 0) return;
+  const options = fieldsOf((await parseJson(body, exchange.memory)) ?? {}, 'the body');
+  const given = Object.keys(options).find(
+    (name) => options[name] !== null && options[name] !== false,
+  );
+  if (given !== undefined) throw malformed(`dqlited has no option ${shown(given)}: send {}`);
+}
+
+/** Works with the rights of the client, on whichever server leads. */
+function databasesFor(
+  { identity }: Exchange,
+  signal: AbortSignal,
+  parts: DatabaseRoutesParts,
+): Databases {
+  const { address, gateway } = parts;
+  const own = parseAddress(address);
+  const asServer: Dial = (endpoint, how) =>
+    isDeepStrictEqual(endpoint, own) ? localSocket(gateway, anybody) : parts.dial(endpoint, how);
+  const dial =
+    identity === anybody
+      ? asServer
+      : dialWithLogin(asServer, { kind: 'actFor', user: identity.name });
+  const members = gateway.shared.consensus.latest.configuration.servers.map((one) => one.address);
+  return new Databases(new LeaderAccess([...new Set([address, ...members])], dial, signal));
+}
+
+function told(error: unknown): unknown {
+  if (error instanceof NoSuchDatabase) return new HttpError(404, 'NOT_FOUND', error.message);
+  if (error instanceof DatabaseExists) return new HttpError(400, 'DATABASE_EXISTS', error.message);
+  if (error instanceof UsageError) return malformed(error.message);
+  if (error instanceof ClientError && error.wire !== undefined && !isUncertain(error)) {
+    return failureOf(DqliteError.fromSqlite(error.wire, error.message));
+  }
+  if (!(error instanceof ClientError || error instanceof Failure)) return error;
+  return new HttpError(
+    500,
+    'OUTCOME_UNKNOWN',
+    `${error.message}: look whether the change was made`,
+  );
+}

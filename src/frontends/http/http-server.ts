@@ -1,0 +1,222 @@
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Logger } from '../../base/logger.ts';
+import { type Identity, stranger } from '../../gateway/ports/access.ts';
+import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
+import { type ClientOrigin, originOf } from '../dqlite/client-origin.ts';
+import { Exchange } from './exchange.ts';
+import { HeldMemory } from './held-memory.ts';
+import { HttpError } from './http-error.ts';
+import type { HttpLogin } from './login.ts';
+import { admitListedPage, refuseForeignPages, type Site } from './origin.ts';
+import { type Match, type Place, type Route, Router } from './route.ts';
+import { SafeResponse } from './safe-response.ts';
+import {
+  refuseUpgrade,
+  type Upgraded,
+  UpgradeOnlyToWebSocket,
+  type UpgradeRoute,
+} from './upgrade.ts';
+
+/** What the HTTP server works with. */
+export interface HttpServerParts {
+  readonly routes: readonly Route[];
+  readonly upgrades: readonly UpgradeRoute[];
+  readonly maxBodyBytes: number;
+  readonly memory: ClientMemory;
+  readonly site: Site;
+  readonly login: HttpLogin;
+  readonly logger: Logger;
+}
+
+/** An idle connection is closed after this time. Clients learn it from the header `Keep-Alive`. */
+const KEEP_ALIVE_MS = 60_000;
+/** How long the head of a request, and its body, may take to arrive. */
+const ARRIVAL_MS = { head: 90_000, body: 300_000 } as const;
+/** How often connections are checked for these times, and for the end of their tokens. */
+const CHECK_MS = 1000;
+/** A request may take this much memory without counting, as its connection does. */
+const UNCOUNTED_BYTES = 8 * 1024;
+/** How often `finishRequests` looks whether all requests are answered. */
+const POLL_MS = 10;
+
+interface Connection {
+  readonly origin: ClientOrigin;
+  /** When the last answer ended, or the connection began. With a request: when its head arrived. */
+  since: number;
+  /** The answer that is not complete yet. */
+  response: ServerResponse | undefined;
+  /** Of the client that gets this answer. */
+  identity: Identity | undefined;
+  webSocket: Upgraded | undefined;
+}
+
+/** The HTTP server. It does not listen: it gets its sockets from others. */
+export class HttpServer {
+  readonly #parts: HttpServerParts;
+  readonly #server: Server;
+  readonly #router: Router;
+  readonly #upgrades: Router<UpgradeRoute>;
+  readonly #connections = new Map<Socket, Connection>();
+  readonly #timer: NodeJS.Timeout;
+  #stopping = false;
+
+  constructor(parts: HttpServerParts) {
+    this.#parts = parts;
+    this.#router = new Router(parts.routes);
+    this.#upgrades = new Router(parts.upgrades);
+    this.#server = createServer({
+      IncomingMessage: UpgradeOnlyToWebSocket as typeof IncomingMessage,
+      keepAliveTimeout: KEEP_ALIVE_MS,
+      ServerResponse: SafeResponse,
+    });
+    this.#server.on('request', (request, response) => void this.#serve(request, response));
+    this.#server.on('upgrade', (request, _socket, head) => this.#upgrade(request, head));
+    this.#timer = setInterval(() => this.#checkConnections(), CHECK_MS).unref();
+  }
+
+  /** Serves a connection. Bytes that were read from it already must have been put back with `unshift`. */
+  accept(socket: Socket, origin: ClientOrigin): void {
+    this.#connections.set(socket, {
+      origin,
+      since: performance.now(),
+      response: undefined,
+      identity: undefined,
+      webSocket: undefined,
+    });
+    socket.once('close', () => this.#connections.delete(socket));
+    this.#server.emit('connection', socket);
+    socket.resume();
+  }
+
+  /** Whether a request of this connection is not answered yet, or it is the WebSocket of a client that has logged in. */
+  isBusy(socket: Socket): boolean {
+    const connection = this.#connections.get(socket);
+    return connection?.response !== undefined || connection?.webSocket?.isAdmitted === true;
+  }
+
+  /** Closes each connection after its present request. Resolves when all are answered, or at `deadline`. */
+  async finishRequests(deadline: number): Promise<void> {
+    this.#stopping = true;
+    for (const { webSocket } of this.#connections.values()) webSocket?.finish();
+    const isBusy = ({ response, webSocket }: Connection) =>
+      response !== undefined || webSocket?.isBusy === true;
+    while ([...this.#connections.values()].some(isBusy) && performance.now() < deadline) {
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
+    clearInterval(this.#timer);
+    for (const socket of this.#connections.keys()) socket.end();
+  }
+
+  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const connection = this.#track(request, response);
+    const memory = new HeldMemory(this.#parts.memory, UNCOUNTED_BYTES);
+    try {
+      const { login, maxBodyBytes, site } = this.#parts;
+      refuseForeignPages(request, site);
+      if (admitListedPage(request, response, site)) return;
+      const { route, names } = find(this.#router, request);
+      const origin = connection?.origin ?? originOf(request.socket);
+      const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
+      // A route without a login must not open databases.
+      const identity = sender === undefined ? stranger : await login.identify(sender);
+      if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
+        throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
+      }
+      if (connection !== undefined) connection.identity = identity;
+      await route.handle(
+        new Exchange({ request, response, names, identity, sender, memory }, maxBodyBytes),
+      );
+    } catch (error) {
+      this.#fail(request, response, error);
+    } finally {
+      memory.free();
+    }
+  }
+
+  #upgrade(request: IncomingMessage, head: Buffer): void {
+    const { socket } = request;
+    const { login, site } = this.#parts;
+    const connection = this.#connections.get(socket);
+    // Node has taken its own listener away. `close` follows.
+    socket.on('error', () => {});
+    // The frames would be mixed with an answer that is under way.
+    if (connection === undefined || connection.response !== undefined || this.#stopping) {
+      socket.destroy();
+      return;
+    }
+    try {
+      refuseForeignPages(request, site);
+      const { route, names } = find(this.#upgrades, request);
+      const sender = login.senderOf(request, connection.origin);
+      const logIn = (credential: string | undefined) => login.identify(sender, credential);
+      connection.webSocket = route.accept({ request, socket, head, names, logIn });
+    } catch (error) {
+      refuseUpgrade(socket, this.#told(request, error));
+    }
+  }
+
+  #track(request: IncomingMessage, response: ServerResponse): Connection | undefined {
+    const connection = this.#connections.get(request.socket);
+    if (connection === undefined) return undefined;
+    connection.response = response;
+    connection.identity = undefined;
+    connection.since = performance.now();
+    response.once('close', () => {
+      if (connection.response === response) connection.response = undefined;
+      connection.since = performance.now();
+    });
+    if (this.#stopping) response.setHeader('connection', 'close');
+    return connection;
+  }
+
+  /** The error for the client. Logs an error that nobody expects. */
+  #told(request: IncomingMessage, error: unknown): HttpError {
+    if (error instanceof HttpError) return error;
+    // The rest of the URL may have values of parameters.
+    const url = request.url?.split('?', 1)[0];
+    this.#parts.logger.error({ err: error, url }, 'an HTTP request failed');
+    return new HttpError(500, 'BUG', 'see the log of the server');
+  }
+
+  #fail(request: IncomingMessage, response: ServerResponse, error: unknown): void {
+    const { status, code, details, message } = this.#told(request, error);
+    if (response.headersSent) {
+      // The client must not take a part of the answer for the whole.
+      response.destroy();
+      return;
+    }
+    // The rest of the body is not read.
+    if (!request.complete) response.setHeader('connection', 'close');
+    // Makes browsers ask for a name and a password.
+    if (status === 401) response.setHeader('www-authenticate', 'Basic realm="dqlited"');
+    response.writeHead(status, { 'content-type': 'application/json' });
+    response.end(`${JSON.stringify({ code, message, ...details })}\n`);
+  }
+
+  #checkConnections(): void {
+    const now = performance.now();
+    for (const [socket, { identity, response, since, webSocket }] of this.#connections) {
+      if (webSocket !== undefined) webSocket.tick();
+      else if (response?.req.complete !== true) {
+        if (now - since > ARRIVAL_MS[response === undefined ? 'head' : 'body']) socket.destroy();
+      } else if (response.headersSent && identity?.proof === 'token' && !identity.rights?.known) {
+        // A client that reads slowly must not get rows for longer than its token lasts.
+        socket.destroy();
+      }
+    }
+  }
+}
+
+/** @throws HttpError */
+function find<R extends Place>(
+  router: Router<R>,
+  { method = 'GET', url = '/' }: IncomingMessage,
+): Match<R> {
+  const path = url.split('?', 1)[0] as string;
+  const found = router.find(method, path);
+  if ('route' in found) return found;
+  if (found.length === 0) throw new HttpError(404, 'NOT_FOUND', `there is nothing at ${path}`);
+  const message = `${path} takes ${found.join(' and ')}, not ${method}`;
+  throw new HttpError(405, 'WRONG_METHOD', message);
+}

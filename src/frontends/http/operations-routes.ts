@@ -1,0 +1,123 @@
+import type { Identity } from '../../gateway/ports/access.ts';
+import { expositionType } from '../../operations/metrics/exposition.ts';
+import type { Health } from '../../operations/observe/health.ts';
+import type { Operations } from '../../operations/observe/operations.ts';
+import { nameOfText } from '../../protocol/kinds.ts';
+import type { Exchange } from './exchange.ts';
+import { HttpError } from './http-error.ts';
+import type { Route } from './route.ts';
+
+/** Health and metrics: programs that watch servers read them from other machines, without a login. */
+function publicRoutes(operations: Operations): readonly Route[] {
+  return [
+    {
+      method: 'GET',
+      path: '/livez',
+      needs: 'nothing',
+      // This needs the event loop and the Raft thread.
+      handle: async (exchange) => {
+        await operations.health();
+        exchange.send('ok\n', 'text/plain; charset=utf-8');
+      },
+    },
+    {
+      method: 'GET',
+      path: '/readyz',
+      needs: 'nothing',
+      handle: async (exchange) => answerReady(exchange, await operations.health()),
+    },
+    {
+      method: 'GET',
+      path: '/metrics',
+      needs: 'nothing',
+      handle: async (exchange) => exchange.send(await operations.metrics(), expositionType),
+    },
+  ];
+}
+
+/** A database is visible to those who may read it, with all statements that run on it, and to administrators. */
+function sees({ rights }: Identity, database: string | undefined): boolean {
+  if (rights === undefined || rights.changesCluster) return true;
+  return database !== undefined && rights.rightTo(nameOfText(database)) !== undefined;
+}
+
+/** What the console shows. */
+function readingRoutes(operations: Operations): readonly Route[] {
+  const read = (
+    path: string,
+    needs: Route['needs'],
+    answer: (identity: Identity) => Promise<unknown>,
+  ): Route => ({
+    method: 'GET',
+    path,
+    needs,
+    handle: async (exchange) => exchange.json(await answer(exchange.identity)),
+  });
+  return [
+    read('/api/me', 'login', async ({ name, rights }) => ({
+      name,
+      mayChange: rights === undefined || rights.changesCluster,
+    })),
+    read('/api/status', 'login', async (identity) => {
+      const status = await operations.status();
+      return {
+        ...status,
+        databases: status.databases.filter((name) => sees(identity, name)),
+        statements: status.statements.filter(({ database }) => sees(identity, database)),
+      };
+    }),
+    read('/api/overview', 'login', () => operations.overview()),
+    read('/api/load', 'login', () => operations.load()),
+    read('/api/history', 'login', () => operations.history()),
+    read('/api/databases', 'login', async (identity) =>
+      (await operations.databases()).filter(({ name }) => sees(identity, name)),
+    ),
+    read('/api/sessions', 'login', async (identity) =>
+      (await operations.sessions()).filter(({ database }) => sees(identity, database)),
+    ),
+    read('/api/slow-statements', 'login', async (identity) =>
+      (await operations.slowStatements()).filter(({ database }) => sees(identity, database)),
+    ),
+    read('/api/log', 'admin', () => operations.log()),
+    read('/api/settings', 'admin', () => operations.settings()),
+  ];
+}
+
+/** What operators ask and order over HTTP. */
+export function operationsRoutes(operations: Operations): readonly Route[] {
+  return [
+    ...publicRoutes(operations),
+    ...readingRoutes(operations),
+    {
+      method: 'POST',
+      path: '/api/sessions/:id/kill',
+      needs: 'admin',
+      handle: async (exchange) =>
+        exchange.json(
+          await operations.kill(Number(exchange.names.id ?? ''), exchange.identity.name),
+        ),
+    },
+    {
+      method: 'PUT',
+      path: '/api/settings/:name',
+      needs: 'admin',
+      handle: async (exchange) => {
+        const { name = '' } = exchange.names;
+        const value = await exchange.shortText();
+        const { problem } = await operations.change(name, value, exchange.identity.name);
+        if (problem !== undefined) throw new HttpError(400, 'BAD_SETTING', problem);
+        exchange.json({});
+      },
+    },
+  ];
+}
+
+/** Answers like the probes of Kubernetes' own servers: one line for each check with `?verbose`, and whenever one has failed. */
+function answerReady(exchange: Exchange, { ready, checks }: Health): void {
+  const isVerbose = exchange.query.has('verbose') || !ready;
+  const lines = checks.map(
+    ({ name, ok, message }) => `[${ok ? '+' : '-'}]${name} ${ok ? 'ok' : 'failed'}: ${message}\n`,
+  );
+  const text = `${isVerbose ? lines.join('') : ''}${ready ? 'ready' : 'not ready'}\n`;
+  exchange.send(text, 'text/plain; charset=utf-8', ready ? 200 : 503);
+}

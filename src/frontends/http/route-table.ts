@@ -1,0 +1,101 @@
+import type { Dial } from '../../../packages/client/src/socket.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Gateway } from '../../gateway/gateway.ts';
+import type { Operations } from '../../operations/observe/operations.ts';
+import { seldom } from '../../operations/observe/warnings.ts';
+import type { Config } from '../../operations/settings/config.ts';
+import type { ClientAccess } from '../../security/access/client-access.ts';
+import type { Invitations } from '../../security/certificates/invitations.ts';
+import { admissionRoute } from './admission-route.ts';
+import { consoleRoutes } from './console-routes.ts';
+import { databaseRoutes } from './database-routes.ts';
+import { dumpRoutes } from './dump-routes.ts';
+import type { HttpServerParts } from './http-server.ts';
+import { defaultDatabase, type LibsqlParts, libsqlRoutes } from './libsql/libsql-routes.ts';
+import { serverRoutes } from './libsql/server-routes.ts';
+import { webSocketRoutes } from './libsql/websocket/websocket-routes.ts';
+import { memberRoutes } from './member-routes.ts';
+import { namedDatabase } from './named-database.ts';
+import { operationsRoutes } from './operations-routes.ts';
+import { plainRoutes } from './plain/plain-routes.ts';
+import type { Sessions } from './sessions/client-session.ts';
+import { findLeader } from './sessions/find-leader.ts';
+import { FollowerSessions } from './sessions/follower-sessions.ts';
+import { LeaderSessions } from './sessions/leader-sessions.ts';
+import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
+
+/** The parts of the server that handlers of routes work with. */
+export interface ServerView {
+  readonly access: ClientAccess;
+  readonly config: Config;
+  /** Connects to other servers. */
+  readonly dial: Dial;
+  readonly gateway: Gateway;
+  readonly logger: Logger;
+  readonly operations: Operations;
+  readonly invitations: Invitations;
+  readonly version: string;
+}
+
+/** How long HTTP clients wait for a leader. */
+const LEADER_WAIT_MS = 15_000;
+
+/**
+ * Everything that the server answers over HTTP. `Route` says what a row means, and how to add one. This module is loaded with
+ * the first HTTP connection.
+ * @param address of this server
+ */
+export function routeTable(
+  server: ServerView,
+  address: string,
+): Pick<HttpServerParts, 'routes' | 'upgrades'> {
+  const { config, gateway } = server;
+  const sessions: Sessions = {
+    leader: new LeaderSessions({
+      findLeader: (identity) => findLeader(gateway, identity, server.dial),
+      waitMs: LEADER_WAIT_MS,
+    }),
+    follower: new FollowerSessions(gateway),
+    maxStatementBytes: config.maxStatementSize,
+  };
+  const onNameless = seldom(() =>
+    server.logger.warn(
+      { database: defaultDatabase },
+      'a client of libSQL names no database: its URL must end with a slash, like http://HOST:PORT/NAME/',
+    ),
+  );
+  const libsql: LibsqlParts = {
+    gateway,
+    dial: server.dial,
+    sessions,
+    databaseOf: ({ names, request }) => {
+      const named = namedDatabase(request, names, config.databaseByHost);
+      if (named === undefined) onNameless();
+      return named ?? defaultDatabase;
+    },
+    extendedCodes: config.extendedErrorCodes,
+    maxAnswerBytes: config.maxMessageSize,
+  };
+  const forSql = [
+    ...plainRoutes({
+      sessions,
+      byHost: config.databaseByHost,
+      maxAnswerBytes: config.maxMessageSize,
+    }),
+    ...libsqlRoutes(libsql),
+    ...dumpRoutes(libsql),
+    ...databaseRoutes({ address, audit: server.access.audit, dial: server.dial, gateway }),
+  ];
+  const mayRedirect = config.httpOnMainPort && !config.databaseByHost;
+  const witness = { gateway, mayRedirect, waitMs: LEADER_WAIT_MS };
+  const routes = [
+    ...operationsRoutes(server.operations),
+    admissionRoute(server.invitations, server.access.audit),
+    ...consoleRoutes(),
+    ...memberRoutes((identity) => findLeader(gateway, identity, server.dial)),
+    ...serverRoutes(server.version),
+    ...(config.witness ? redirectedRoutes(forSql, witness) : forSql),
+  ];
+  const upgrades = webSocketRoutes(libsql, server.logger);
+  return { routes, upgrades: config.witness ? refusedUpgrades(upgrades) : upgrades };
+}

@@ -1,0 +1,66 @@
+import { type DatabaseDigest, digestOf, type ServerDigests } from '../../archive/page-digests.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Instant } from '../../base/ids.ts';
+import { nextTurn } from '../../base/next-turn.ts';
+import { pageBytes } from '../../protocol/commands.ts';
+import type { SqlStateMachine } from '../../replica/state-machine.ts';
+import type { Image } from '../../vfs/versions/image.ts';
+
+/** On average no more than this is read for digests: 2 GB in an hour. */
+const bytesPerMs = 500;
+/** Pages of one turn of the event loop: less than a millisecond. */
+const pagesPerTurn = 128;
+
+/** Takes digests of the databases in the memory of this server, for the archive. */
+export class DatabaseDigests {
+  readonly #machine: SqlStateMachine;
+  readonly #clock: Clock;
+  readonly #signal: AbortSignal;
+  #lastAt: Instant;
+
+  /** @param signal aborted when the server stops */
+  constructor(machine: SqlStateMachine, clock: Clock, signal: AbortSignal) {
+    this.#machine = machine;
+    this.#clock = clock;
+    this.#signal = signal;
+    this.#lastAt = clock.now();
+  }
+
+  /** Undefined: it is too early for so much data, or the databases cannot be read now. */
+  async take(): Promise<ServerDigests | undefined> {
+    const { appliedIndex, replicas, restoring, stopped } = this.#machine;
+    if (restoring || stopped !== undefined || this.#signal.aborted) return undefined;
+    const databases = [...replicas.values()]
+      .filter(({ replicated }) => replicated)
+      .map(({ database }) => database);
+    const pages = databases.reduce((sum, { committed }) => sum + committed.pageCount, 0);
+    if (this.#clock.now() - this.#lastAt < (pages * pageBytes) / bytesPerMs) return undefined;
+    this.#lastAt = this.#clock.now();
+    const images = databases.map((one) => [one.name, one.pinCommitted()] as const);
+    try {
+      const digests: DatabaseDigest[] = [];
+      for (const [name, image] of images) {
+        digests.push(await digestOf(name, image.pageCount, this.#chunksOf(image)));
+      }
+      return { index: appliedIndex, databases: digests };
+    } finally {
+      for (const [, image] of images) image.release();
+    }
+  }
+
+  /** A chunk is valid until the next one. */
+  async *#chunksOf(image: Image): AsyncGenerator<Uint8Array> {
+    const chunk = Buffer.alloc(Math.min(pagesPerTurn, image.pageCount) * pageBytes);
+    for (let first = 1; first <= image.pageCount; first += pagesPerTurn) {
+      this.#signal.throwIfAborted();
+      const length = Math.min(pagesPerTurn, image.pageCount - first + 1);
+      await image.copyPages(
+        Array.from({ length }, (_, at) => first + at),
+        chunk,
+        0,
+      );
+      yield chunk.subarray(0, length * pageBytes);
+      await nextTurn(this.#clock);
+    }
+  }
+}

@@ -1,0 +1,69 @@
+import type { HistogramCounts } from '../../base/histogram.ts';
+import type { DatabaseUse, PhaseTimes } from '../../gateway/ports/request-times.ts';
+import type { Interruption, SessionStatus } from '../../gateway/ports/session-status.ts';
+import type { InvitationMade, InvitationRequest } from '../../security/certificates/invitations.ts';
+import type { Health } from './health.ts';
+import type { SettingStatus } from './live-settings.ts';
+import type { LoadMoment } from './load-history.ts';
+import type { ClusterOverview } from './overview.ts';
+import type { LogEntry } from './server-log.ts';
+import type { SlowText } from './slow-statements.ts';
+import type { Status } from './status.ts';
+
+/**
+ * What operators ask a running server, and what they make it do. The command line calls this on the control socket, and the
+ * console over HTTP below `/api`.
+ */
+export interface Operations {
+  status(): Promise<Status>;
+  /** The whole cluster. Asks the other servers, which takes up to some seconds when one of them does not answer. */
+  overview(): Promise<ClusterOverview>;
+  health(): Promise<Health>;
+  /** The metrics, as Prometheus reads them. */
+  metrics(): Promise<string>;
+  /** Makes an invitation: see `dqlited cluster invite`. */
+  invite(request: InvitationRequest): Promise<InvitationMade>;
+  load(): Promise<Load>;
+  /** The load of the last half hour, the oldest first. */
+  history(): Promise<readonly LoadMoment[]>;
+  databases(): Promise<readonly DatabaseStatus[]>;
+  /** The connected clients. Those that do something come first. At most 1000. */
+  sessions(): Promise<readonly SessionStatus[]>;
+  /**
+   * Ends the running statement of a client, or else its open transaction. `id` is the number of its connection. `by` is the name of
+   * the operator, for the audit trail.
+   */
+  kill(id: number, by?: string): Promise<{ readonly ended: Interruption }>;
+  slowStatements(): Promise<readonly SlowText[]>;
+  /** The last lines of the log, the newest first. */
+  log(): Promise<readonly LogEntry[]>;
+  settings(): Promise<readonly SettingStatus[]>;
+  /** Changes a setting until the server ends. `problem` says why that is not possible. */
+  change(
+    name: string,
+    value: string,
+    by?: string,
+  ): Promise<{ readonly problem: string | undefined }>;
+}
+
+/** What a server has done since its start. Two of these give the load between them. */
+export type Load = {
+  /** Milliseconds since the start of the server. */
+  readonly at: number;
+  readonly reads: HistogramCounts;
+  readonly writes: HistogramCounts;
+  readonly phases: PhaseTimes;
+  readonly failures: number;
+  /** Milliseconds in which the main thread did not wait for events. */
+  readonly busyMs: number;
+  /** Milliseconds of processor time of all threads. */
+  readonly processorMs: number;
+  readonly residentBytes: number;
+  readonly requestsUnderWay: number;
+};
+
+/** A database, and its use since the start of the server. */
+export type DatabaseStatus = Readonly<DatabaseUse> & {
+  readonly name: string;
+  readonly sizeBytes: number;
+};

@@ -1,0 +1,85 @@
+import type { ServerId } from '../../base/ids.ts';
+import type { RaftNodeStatus } from '../../cluster/consensus/raft-node.ts';
+import type { PeerStatus } from '../../cluster/peers/peers.ts';
+import type { MemberLog } from '../../protocol/responses.ts';
+import type { Transition } from '../../raft/events.ts';
+import type { RaftStatus } from '../../raft/status.ts';
+import type { ServerStatus } from './status.ts';
+
+/** The members of the cluster, in the order in which they were added. */
+export function serverStatuses(
+  self: ServerId,
+  { raft, peers }: Pick<RaftNodeStatus, 'raft' | 'peers'>,
+  logs: readonly MemberLog[],
+): ServerStatus[] {
+  return (raft?.configuration.servers ?? []).map(({ id, address, role }) => {
+    const log = logs.find((one) => one.id === id);
+    return {
+      id,
+      address,
+      role,
+      connected: id === self ? undefined : isConnected(id, peers),
+      matchIndex: log?.lastIndex,
+      answeredMs: log?.answeredMs,
+      followedMs: log?.followedMs,
+      problem: log?.problem || undefined,
+    };
+  });
+}
+
+/**
+ * How many more voters may fail before the cluster cannot write any more. A voter counts as failed when the leader has no
+ * connection to it, or when its log does not follow.
+ */
+export function toleratedFailures(servers: readonly ServerStatus[]): number {
+  const voters = servers.filter(({ role }) => role === 'voter');
+  const works = ({ connected, problem }: ServerStatus): boolean =>
+    connected !== false && problem === undefined;
+  const needed = Math.floor(voters.length / 2) + 1;
+  return Math.max(0, voters.filter(works).length - needed);
+}
+
+/** Why this server knows no leader, in one sentence. Undefined when it knows a leader. */
+export function reasonForNoLeader(
+  self: ServerId,
+  transition: Transition,
+  node: Pick<RaftNodeStatus, 'raft' | 'peers'>,
+): string | undefined {
+  const { raft, peers } = node;
+  if (transition.leader !== undefined) return undefined;
+  if (raft === undefined) return 'this server still reads its log';
+  const { servers } = raft.configuration;
+  const member = servers.find(({ id }) => id === self);
+  if (member === undefined) {
+    return `this server is not a member: run \`dqlited cluster add ${self} ADDRESS\` on a member`;
+  }
+  if (member.role !== 'voter') {
+    return `no leader has contacted this server, and a ${member.role} does not vote`;
+  }
+  const voters = servers.filter(({ role }) => role === 'voter');
+  const missing = voters.filter(({ id }) => id !== self && !isConnected(id, peers));
+  const needed = Math.floor(voters.length / 2) + 1;
+  const reached = voters.length - missing.length;
+  if (reached < needed) {
+    const names = missing.map(({ address }) => address).join(', ');
+    return `an election needs ${needed} of ${voters.length} voters, and this server reaches ${reached}: start ${names}`;
+  }
+  return electionText(raft);
+}
+
+function electionText(raft: RaftStatus): string {
+  const { state, suspected, term, votedFor, votes } = raft;
+  if (state === 'candidate' || state === 'preCandidate') {
+    return `an election is under way in term ${term}; this server has the votes of ${votes.join(', ')}`;
+  }
+  if (suspected !== undefined) {
+    return `server ${suspected}, the leader of term ${term}, has closed its connection: an election follows`;
+  }
+  const vote = votedFor === undefined ? 'has not voted' : `has voted for server ${votedFor}`;
+  return `no leader has contacted this server in term ${term}; it ${vote}`;
+}
+
+function isConnected(id: ServerId, peers: readonly PeerStatus[]): boolean {
+  const peer = peers.find((candidate) => candidate.id === id);
+  return peer?.outbound === 'open' || peer?.inbound === true;
+}

@@ -1,0 +1,64 @@
+import { stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { UsageError } from '../../base/errors.ts';
+import { nullLogger } from '../../base/logger.ts';
+import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
+import { partPlaceOf } from '../../protocol/commands.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { Identity } from '../../storage/directory/app-files.ts';
+import { DataDirectory } from '../../storage/directory/directory.ts';
+import { NodeDisk } from '../../storage/disk/node-disk.ts';
+import { inspectDirectory } from '../../storage/recovery/inspect.ts';
+
+/**
+ * Makes the data directory of a stopped server ready for C dqlite: a snapshot takes the place of the checkpoint. Returns the id and
+ * the address of the server.
+ *
+ * @throws UsageError when the directory is missing, in use or damaged
+ */
+export async function convertToC(path: string): Promise<Identity | undefined> {
+  const found = await stat(resolve(path)).catch(() => undefined);
+  if (found?.isDirectory() !== true) {
+    throw new UsageError(`there is no directory ${path}: name the --data-dir of a stopped server`);
+  }
+  const directory = await DataDirectory.open(path);
+  try {
+    const { identity, startable } = await inspectDirectory(new NodeDisk(), directory.path);
+    if (!startable) {
+      throw new UsageError(
+        `${path} is damaged: \`dqlited doctor ${path}\` says where and what to do`,
+      );
+    }
+    await replaceCheckpoint(directory.path);
+    return identity;
+  } finally {
+    await directory.close();
+  }
+}
+
+async function replaceCheckpoint(directory: string): Promise<void> {
+  const options = { directory, disk: 'node', trailingEntries: 0, autoRecovery: false } as const;
+  const store = openRaftStore(options, nodeClock, nullLogger);
+  try {
+    const { entries, snapshot: meta } = await store.load();
+    const unreadable = entries.find(({ data, index, type }) => {
+      return type === 'command' && index > (meta?.index ?? 0) && partPlaceOf(data) !== undefined;
+    });
+    if (unreadable !== undefined) {
+      throw new UsageError(
+        `C dqlite cannot read entry ${unreadable.index} of the log, which has a part of a large transaction: add C servers as new members instead`,
+      );
+    }
+    if (meta === undefined) return;
+    const data = await store.openSnapshot(meta);
+    const { changesSince, sizeBytes } = data;
+    // Only a checkpoint has `changesSince`. Without it the store writes a snapshot, and removes the checkpoint.
+    const chunks = (): AsyncIterable<Uint8Array> => data.chunks();
+    if (changesSince !== undefined) {
+      await store.writeSnapshot({ meta, data: { sizeBytes, chunks, release: () => {} } });
+    }
+    data.release();
+  } finally {
+    await store.close();
+  }
+}

@@ -1,0 +1,75 @@
+import type { DatabaseFiles } from '../../archive/database-files.ts';
+import { UsageError } from '../../base/errors.ts';
+import type { Index, Term } from '../../base/ids.ts';
+import { nullLogger } from '../../base/logger.ts';
+import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
+import { headOf, headOfDatabase } from '../../protocol/snapshot-content.ts';
+import type { Snapshot } from '../../raft/types.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { markRestored } from '../../storage/directory/app-files.ts';
+import { generatedServerId, isFresh, newClusterName } from '../../storage/directory/bootstrap.ts';
+import { DataDirectory } from '../../storage/directory/directory.ts';
+import { NodeDisk } from '../../storage/disk/node-disk.ts';
+
+/** @throws UsageError when the directory holds data */
+export async function mustBeFresh(directory: string): Promise<void> {
+  if (await isFresh(new NodeDisk(), directory)) return;
+  throw new UsageError(`${directory} holds the data of a server: choose an empty directory`);
+}
+
+/** Makes the data directory of a new cluster with one server, which has these databases. */
+export async function fillDataDirectory(
+  path: string,
+  address: string,
+  databases: DatabaseFiles,
+): Promise<void> {
+  const directory = await DataDirectory.open(path);
+  try {
+    await mustBeFresh(directory.path);
+    const id = generatedServerId(address, process.hrtime.bigint());
+    const servers = [{ id, address, role: 'voter' }] as const;
+    await markRestored(directory.path);
+    await directory.writeIdentity({ id, address });
+    await directory.writeFounding({ cluster: newClusterName(), founders: [] });
+    await directory.writeCluster(servers);
+    await directory.markJoining(false);
+    const index = 1 as Index;
+    const term = 1 as Term;
+    const meta = { index, term, configuration: { servers }, configurationIndex: index };
+    // The data comes last: without it, the directory still counts as empty.
+    await writeFirstSnapshot(directory.path, meta, contentOf(databases));
+  } finally {
+    await directory.close();
+  }
+}
+
+async function writeFirstSnapshot(
+  directory: string,
+  meta: Snapshot['meta'],
+  content: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const options = { directory, disk: 'node', trailingEntries: 0, autoRecovery: false } as const;
+  const store = openRaftStore(options, nodeClock, nullLogger);
+  try {
+    await store.load();
+    await store.persist({
+      write: 1,
+      vote: { term: meta.term, votedFor: undefined },
+      snapshot: await store.receiveSnapshot(meta, content),
+      truncateFrom: undefined,
+      append: [],
+      // biome-ignore lint/suspicious/noThenProperty: the interface has this name, and no code awaits this object
+      then: [],
+    });
+  } finally {
+    await store.close();
+  }
+}
+
+async function* contentOf({ existing }: DatabaseFiles): AsyncGenerator<Uint8Array> {
+  yield headOf(existing.size);
+  for (const [name, file] of existing) {
+    yield headOfDatabase({ name, pageCount: file.pageCount });
+    yield* file.chunks();
+  }
+}

@@ -1,0 +1,147 @@
+import { stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { UsageError } from '../../base/errors.ts';
+import type { Index, Term } from '../../base/ids.ts';
+import { nullLogger } from '../../base/logger.ts';
+import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
+import { encodeConfiguration } from '../../protocol/configuration.ts';
+import type { Server } from '../../protocol/log.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import type { Identity } from '../../storage/directory/app-files.ts';
+import { newClusterName } from '../../storage/directory/bootstrap.ts';
+import { DataDirectory } from '../../storage/directory/directory.ts';
+import { NodeDisk } from '../../storage/disk/node-disk.ts';
+import { inspectDirectory } from '../../storage/recovery/inspect.ts';
+
+/** What a recovery changes in a data directory. A dry run returns the same, and changes nothing. */
+export interface Recovery {
+  readonly directory: string;
+  readonly identity: Identity | undefined;
+  /** The members before the recovery. */
+  readonly before: readonly Server[];
+  /** The members after the recovery. */
+  readonly after: readonly Server[];
+  /**
+   * The newest entry before the recovery. Operators recover the server whose newest entry has the highest term and index.
+   */
+  readonly lastIndex: Index;
+  readonly lastTerm: Term;
+  /** The index of the added entry. */
+  readonly index: Index;
+  /** The term of the added entry. */
+  readonly term: Term;
+}
+
+/**
+ * The largest configuration that fits into one block of the log, with its headers. C dqlite reads the block in one piece.
+ */
+const MAX_CONFIGURATION_BYTES = 4056;
+
+/**
+ * Gives a stopped server new members, without the agreement of the old members. This is for a cluster that has lost its
+ * majority for good.
+ *
+ * Adds one entry with the members to the log, in a new term. So the entry is newer than all entries of the old members, and
+ * no old member can win an election against this server. (C dqlite writes term 1 here, and an old member can win. It accepts
+ * the higher term.) The entry depends only on the files in the directory and on `members`.
+ *
+ * @throws UsageError when the members are not valid, or when the directory is in use, damaged or empty
+ */
+export async function recoverDataDirectory(
+  path: string,
+  members: readonly Server[],
+  options: { readonly dryRun: boolean },
+): Promise<Recovery> {
+  checkMembers(members);
+  await mustExist(path);
+  const directory = await DataDirectory.open(path);
+  try {
+    const recovery = await plan(directory, members);
+    if (!options.dryRun) await carryOut(directory, recovery);
+    return recovery;
+  } finally {
+    await directory.close();
+  }
+}
+
+function checkMembers(members: readonly Server[]): void {
+  if (!members.some(({ role }) => role === 'voter')) {
+    throw new UsageError('a cluster needs a voter: name one with --member ID=ADDRESS');
+  }
+  for (const key of ['id', 'address'] as const) {
+    const seen = new Set(members.map((member) => member[key]));
+    if (seen.size < members.length) throw new UsageError(`two --member have the same ${key}`);
+  }
+  if (encodeConfiguration({ servers: members }).length > MAX_CONFIGURATION_BYTES) {
+    throw new UsageError(
+      'too many members for one entry of the log: name fewer, and add the others later',
+    );
+  }
+}
+
+async function plan(directory: DataDirectory, after: readonly Server[]): Promise<Recovery> {
+  const report = await inspectDirectory(new NodeDisk(), directory.path);
+  const { configuration, identity, lastIndex, lastTerm, startable, term } = report;
+  if (!startable || term === undefined) {
+    throw new UsageError(
+      `${directory.path} is damaged: \`dqlited doctor ${directory.path}\` says where and what to do`,
+    );
+  }
+  if (lastTerm === undefined || lastIndex === 0) {
+    throw new UsageError(`${directory.path} holds no log: recover a server that was a member`);
+  }
+  if (identity !== undefined && !after.some(({ id }) => id === identity.id)) {
+    throw new UsageError(
+      `${directory.path} belongs to server ${identity.id}: name it with --member ${identity.id}=${identity.address}`,
+    );
+  }
+  return {
+    directory: directory.path,
+    identity,
+    before: configuration?.value.servers ?? [],
+    after,
+    lastIndex,
+    lastTerm,
+    index: (lastIndex + 1) as Index,
+    term: (term + 1) as Term,
+  };
+}
+
+/** Writes the changes. Opens the log like a starting server, which also repairs it after a crash. */
+async function carryOut(directory: DataDirectory, recovery: Recovery): Promise<void> {
+  const { after, identity, index, term } = recovery;
+  const options = {
+    directory: directory.path,
+    disk: 'node',
+    trailingEntries: 0,
+    autoRecovery: false,
+  } as const;
+  const store = openRaftStore(options, nodeClock, nullLogger);
+  try {
+    await store.load();
+    await store.persist({
+      write: 1,
+      vote: { term, votedFor: undefined },
+      snapshot: undefined,
+      truncateFrom: undefined,
+      append: [{ index, term, type: 'change', data: encodeConfiguration({ servers: after }) }],
+      // biome-ignore lint/suspicious/noThenProperty: the interface has this name, and no code awaits this object
+      then: [],
+    });
+  } finally {
+    await store.close();
+  }
+  // The old members still have the old name. They must not mix with the new ones when they start again.
+  await directory.writeFounding({ cluster: newClusterName(), founders: [] });
+  await directory.writeCluster(after);
+  const self = after.find(({ id }) => id === identity?.id);
+  if (self !== undefined) await directory.writeIdentity({ id: self.id, address: self.address });
+  await directory.markJoining(false);
+}
+
+async function mustExist(path: string): Promise<void> {
+  const found = await stat(resolve(path)).catch(() => undefined);
+  if (found?.isDirectory() !== true) {
+    throw new UsageError(`there is no directory ${path}: name the --data-dir of a stopped server`);
+  }
+}

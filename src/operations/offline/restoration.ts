@@ -1,0 +1,78 @@
+import { dirname, join, resolve } from 'node:path';
+import { type DatabaseFiles, withDatabaseFiles } from '../../archive/database-files.ts';
+import { findArchive } from '../../archive/find-archive.ts';
+import { textOf } from '../../archive/names.ts';
+import type { ArchivePlace } from '../../archive/place.ts';
+import { type Restored, restore } from '../../archive/restore.ts';
+import { patienceMs, type Wish } from '../../archive/restore-plan.ts';
+import { UsageError } from '../../base/errors.ts';
+import { nameOfText, textOfName } from '../../protocol/kinds.ts';
+import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { createFolder } from '../../storage/disk/create-folder.ts';
+import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
+import { placeSqliteFile, targetOf } from './whole-file.ts';
+
+/** What is to be restored. */
+export interface RestoreRequest extends Omit<Wish, 'nowMs'> {
+  readonly place: ArchivePlace;
+  /** The name of the cluster. Undefined: the archive has only one. */
+  readonly cluster: string | undefined;
+}
+
+/** Restores one database into an SQLite file. An older file is replaced at the end, and stays if anything fails. */
+export async function restoreToFile(
+  request: RestoreRequest,
+  database: string,
+  file: string,
+): Promise<Restored> {
+  const path = await targetOf(file);
+  return withRestored(dirname(path), request, async (files, restored) => {
+    const found = files.existing.get(nameOfText(database));
+    if (found === undefined) {
+      const names = [...files.existing.keys()].map(textOfName).join(', ') || 'none';
+      throw new UsageError(
+        `there was no database "${database}" at that moment; there were: ${names}`,
+      );
+    }
+    found.finish();
+    placeSqliteFile(found.path, path);
+    return restored;
+  });
+}
+
+/**
+ * Restores all databases into an empty data directory. The server that starts there is the only member of a new cluster.
+ * @param address that of the server
+ * @throws UsageError when the directory holds data
+ */
+export async function restoreToDirectory(
+  request: RestoreRequest,
+  directory: string,
+  address: string,
+): Promise<Restored> {
+  const path = resolve(directory);
+  await createFolder(path);
+  await mustBeFresh(path);
+  return withRestored(path, request, async (files, restored) => {
+    await fillDataDirectory(path, address, files);
+    return restored;
+  });
+}
+
+/** Restores all databases into files, which exist until `use` has resolved. @param parent the directory for the files */
+async function withRestored<T>(
+  parent: string,
+  { cluster, place, ...wish }: RestoreRequest,
+  use: (files: DatabaseFiles, restored: Restored) => Promise<T>,
+): Promise<T> {
+  const { beforeMs } = wish;
+  if (beforeMs !== undefined && beforeMs > Date.now() + patienceMs) {
+    throw new UsageError(
+      `${textOf(beforeMs)} is in the future: choose an earlier moment, or leave out --at for the newest state`,
+    );
+  }
+  const archive = await findArchive(place, cluster);
+  return withDatabaseFiles(join(parent, '.restoring-'), async (files) =>
+    use(files, await restore(archive, { ...wish, nowMs: Date.now() }, files, nodeClock)),
+  );
+}

@@ -1,0 +1,258 @@
+import type { Clock } from '../base/clock.ts';
+import { nextTurn } from '../base/next-turn.ts';
+import type { FiledChanges, HeldFile } from '../protocol/held-file.ts';
+import type { SnapshotData } from '../raft/types.ts';
+import type { FiledPages, PageFile } from '../vfs/backing/filed-pages.ts';
+import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';
+import type { PageStore } from '../vfs/page-store.ts';
+import type { Database } from '../vfs/versions/database.ts';
+import { publishFiled } from '../vfs/versions/publish-steps.ts';
+import type { Version } from '../vfs/versions/version.ts';
+import { type FreedPages, peekAt } from './freed-pages.ts';
+import { restoreSnapshot } from './snapshot-reader.ts';
+
+/** What a `PageFiling` needs. */
+export interface FilingParts {
+  readonly clock: Clock;
+  readonly store: PageStore;
+  /** Opens a checkpoint for reading single pages. Undefined: all pages are in memory. */
+  readonly openPageFile?: ((path: string) => Promise<PageFile>) | undefined;
+}
+
+/** A version of a database. */
+export interface VersionOf {
+  readonly database: Database;
+  readonly version: Version;
+}
+
+/** The page file is opened when so much of the memory has pages, and closed when it has fewer and none is absent. */
+const fullShare = { open: 0.5, close: 0.4 };
+/** After a start pages come into memory until it is so full. */
+const readAheadShare = 0.9;
+/** How often somebody looks whether the start is over: until then the log needs the disk. */
+const readAheadAfterMs = 1000;
+/** Writers wait for a checkpoint no longer than this. It may fail. */
+const longestWaitMs = 30_000;
+/** Pages whose place changes between two turns of the event loop: a few tenths of a millisecond. */
+const pagesPerTurn = 2048;
+
+/**
+ * Lets pages stay in the newest checkpoint instead of the memory. The memory must know for each page where it is there. So the
+ * store tells it after each checkpoint which pages have a new place.
+ */
+export class PageFiling {
+  readonly #parts: FilingParts;
+  /** The checkpoints are followed one after another. */
+  #turn: Promise<void> = Promise.resolve();
+  #following = 0;
+  #restores = 0;
+  readonly #freed: FreedPages;
+  readonly #onRoom: () => void;
+  #isWaiting = false;
+
+  /** @param onRoom called when writers need not wait for a checkpoint any more */
+  constructor(parts: FilingParts, freed: FreedPages, onRoom: () => void) {
+    this.#parts = parts;
+    this.#freed = freed;
+    this.#onRoom = onRoom;
+    if (parts.openPageFile !== undefined) parts.store.checkpointedPages = 0;
+  }
+
+  /** Call it when pages have changed: if writers wait for a checkpoint, they will not wait for ever. */
+  watch(): void {
+    const { clock, store } = this.#parts;
+    if (this.#isWaiting || !store.awaitsCheckpoint) return;
+    this.#isWaiting = true;
+    clock.after(longestWaitMs, () => {
+      this.#isWaiting = false;
+      if (!store.awaitsCheckpoint) return;
+      store.repeatedLog.stored(store.repeatedLog.bytes);
+      this.#letWritersGoOn(store.changedPages);
+    });
+  }
+
+  /** @param changedPages see `PageStore.checkpointedPages` */
+  #letWritersGoOn(changedPages: number): void {
+    const { openPageFile, store } = this.#parts;
+    if (openPageFile === undefined) return;
+    store.checkpointedPages = changedPages;
+    this.#onRoom();
+  }
+
+  #places(): SnapshotData['places'] {
+    const { openPageFile, store } = this.#parts;
+    if (openPageFile === undefined) return undefined;
+    this.#closeUnneeded();
+    const { filed, livePages, mostFrames } = store.memory;
+    if (filed !== undefined || this.#following > 0) return 'changed';
+    const isFull = livePages > mostFrames * fullShare.open;
+    return isFull || this.#freed.isDue ? 'all' : undefined;
+  }
+
+  /** Call it when a snapshot begins, and the result when it has ended. If it could not be written, writers go on, too. */
+  snapshotBegins(): () => void {
+    const { repeatedLog } = this.#parts.store;
+    const { bytes } = repeatedLog;
+    return () => {
+      const hadToWait = repeatedLog.isTooLong;
+      repeatedLog.stored(bytes);
+      if (hadToWait) this.#onRoom();
+    };
+  }
+
+  /** For a snapshot of these versions, which it keeps pinned. */
+  forSnapshot(versions: readonly VersionOf[]): Pick<SnapshotData, 'filed' | 'places'> {
+    const restores = this.#restores;
+    const { openPageFile, store } = this.#parts;
+    const { changedPages } = store;
+    const places = this.#places();
+    // Then no writer waits.
+    if (places === undefined && openPageFile !== undefined) store.checkpointedPages = changedPages;
+    return {
+      places,
+      filed: (changes) => {
+        // A snapshot of the leader has replaced everything, and the checkpoint is in another file.
+        if (restores !== this.#restores) return changes.release();
+        void this.#followLater(versions, changes).finally(() => this.#letWritersGoOn(changedPages));
+      },
+    };
+  }
+
+  #followLater(versions: readonly VersionOf[], changes: FiledChanges): Promise<void> {
+    for (const { database, version } of versions) database.pin(version);
+    this.#following++;
+    this.#turn = this.#turn
+      .then(() => this.#follow(versions, changes))
+      // The next checkpoint has other places. The file cannot be opened only when it was removed.
+      .catch(() => changes.release())
+      .finally(() => {
+        this.#following--;
+        for (const { database, version } of versions) database.unpin(version);
+        // The checkpoint keeps its disk space as long as it is open here.
+        this.#closeUnneeded();
+      });
+    return this.#turn;
+  }
+
+  /**
+   * Puts a snapshot into databases, and returns them. `open` returns the database with a name, and creates it if necessary. If the
+   * pages are in a checkpoint, they stay there until somebody needs them, and come into memory in the background.
+   */
+  async restore(data: SnapshotData, open: (name: string) => Database): Promise<Set<Database>> {
+    const { clock, openPageFile, store } = this.#parts;
+    const { memory } = store;
+    this.#restores++;
+    const held = openPageFile && data.holdFile?.();
+    if (openPageFile === undefined || held === undefined) {
+      const databases = await restoreSnapshot(data, open, clock);
+      memory.closeFile();
+      this.#letWritersGoOn(store.changedPages);
+      return databases;
+    }
+    let file: PageFile;
+    try {
+      file = await openPageFile(held.path);
+    } catch (error) {
+      held.release();
+      throw error;
+    }
+    memory.closeFile();
+    const filed = memory.openFile(file, () => held.release());
+    const databases = await this.#publish(held, filed, open);
+    void this.#readAhead(filed, databases);
+    return databases;
+  }
+
+  async #publish(
+    held: HeldFile,
+    filed: FiledPages,
+    open: (name: string) => Database,
+  ): Promise<Set<Database>> {
+    const databases = new Set<Database>();
+    for (const content of held.databases) {
+      const database = open(content.name);
+      databases.add(database);
+      // Pages that were never written are not in the file.
+      database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
+      const steps = publishFiled(database, content, filed);
+      while (steps.next().done !== true) await nextTurn(this.#parts.clock);
+      database.commitOldest();
+    }
+    return databases;
+  }
+
+  async #readAhead(filed: FiledPages, databases: ReadonlySet<Database>): Promise<void> {
+    const { clock, store } = this.#parts;
+    const { memory } = store;
+    do {
+      await new Promise<void>((resolve) => {
+        clock.after(readAheadAfterMs, resolve);
+      });
+    } while (!store.repeatedLog.isOver && memory.filed === filed);
+    const hasRoom = (): boolean => memory.presentPages < memory.mostFrames * readAheadShare;
+    await filed.readAhead(hasRoom, () => nextTurn(clock));
+    for (const database of databases) {
+      if (database.closed || memory.filed !== filed) return;
+      const version = database.committed;
+      database.pin(version);
+      await this.#evictFree({ database, version });
+      database.unpin(version);
+    }
+    this.#closeUnneeded();
+  }
+
+  /** Closes the page file if all pages are in memory, and will be for a while. */
+  #closeUnneeded(): void {
+    const { memory } = this.#parts.store;
+    const { filed, livePages, mostFrames } = memory;
+    if (filed === undefined || this.#following > 0 || memory.isReadElsewhere()) return;
+    if (livePages < mostFrames * fullShare.close && !filed.hasAbsent) memory.closeFile();
+  }
+
+  async #follow(versions: readonly VersionOf[], changes: FiledChanges): Promise<void> {
+    const { clock, openPageFile, store } = this.#parts;
+    const { memory } = store;
+    const before = memory.filed;
+    if (before === undefined && openPageFile === undefined) return changes.release();
+    const file = before === undefined ? await openPageFile?.(changes.path) : undefined;
+    const filed = file === undefined ? before : memory.openFile(file, changes.release);
+    if (filed === undefined) return;
+    await filed.listInSteps(() => nextTurn(clock));
+    if (memory.filed !== filed) return changes.release();
+    for (const { name, pages } of changes.databases) {
+      const of = versions.find(({ database }) => database.name === name);
+      for (let at = 0; at < pages.length && of !== undefined; at += 3) {
+        if (at % (3 * pagesPerTurn) === 0) await nextTurn(clock);
+        // A snapshot of the leader has replaced everything.
+        if (memory.filed !== filed) return changes.release();
+        const slot = of.database.slotOf(pages[at] ?? 0, of.version);
+        if (slot !== 0) filed.add(slot, pages[at + 1] ?? 0, pages[at + 2] ?? 0);
+      }
+    }
+    if (before !== undefined) filed.follow(changes.replaced, changes.release);
+    await this.#evictSurplus();
+    this.#freed.isDue = false;
+    for (const version of versions) await this.#evictFree(version);
+  }
+
+  /** SQLite does not read free pages. When most pages of a database are free, they leave the memory. The version must be pinned. */
+  async #evictFree({ database, version }: VersionOf): Promise<void> {
+    const { clock, store } = this.#parts;
+    if (!this.#freed.areMany(database, version)) return;
+    this.#freed.note(database, version);
+    for (const pages of freePages((page) => peekAt(database, page, version))) {
+      for (const page of pages) store.memory.eviction.evictOne(database.slotOf(page, version));
+      await nextTurn(clock);
+    }
+  }
+
+  /** Large transactions may have brought more pages than the memory should have. Now they can leave it. */
+  async #evictSurplus(): Promise<void> {
+    const { clock, store } = this.#parts;
+    const { memory } = store;
+    // Each page gets its second chance. Pages that are not in the checkpoint yet stay.
+    for (let steps = memory.presentPages / 32; steps > 0 && memory.evictSurplus(); steps--) {
+      await nextTurn(clock);
+    }
+  }
+}

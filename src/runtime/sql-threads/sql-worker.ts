@@ -1,0 +1,73 @@
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
+import { assert } from '../../base/assert.ts';
+import type { EngineLimits } from '../../sql/engines/limits.ts';
+import type { FromSqlThread, ToSqlThread } from '../../sql/thread/messages.ts';
+import { StatementRunner } from '../../sql/thread/statement-runner.ts';
+import { crc } from '../../storage/disk/crc.ts';
+import { NodeScratchFile } from '../../storage/disk/scratch-file.ts';
+import { logReading } from '../../storage/log/log-access.ts';
+import { SpillWriter } from '../../vfs/backing/spill-writer.ts';
+import { PageStore, type PageStoreLimits } from '../../vfs/page-store.ts';
+import { SharedPages } from '../../vfs/pool/shared-pages.ts';
+import { collectWhenIdle } from '../process/idle-garbage.ts';
+import { type CompiledEngine, loadEngine } from './engine-loader.ts';
+import { StatementPriority } from './statement-priority.ts';
+import { StatementTurn } from './statement-turn.ts';
+
+/** What an SQL thread is started with. */
+export interface SqlThreadData {
+  readonly engine: CompiledEngine;
+  readonly limits: Partial<EngineLimits>;
+  readonly pageLimits: PageStoreLimits;
+  /** Where the thread puts what does not fit into the memory. */
+  readonly directory: string;
+  /** See `turnWord`. */
+  readonly turn: Int32Array;
+}
+
+/** Pages that a statement keeps in its cache: 8 MiB. */
+const cachePages = 2048;
+
+/** An SQL thread. */
+function run(port: MessagePort, data: SqlThreadData): void {
+  const { directory, engine, limits, pageLimits } = data;
+  const priority = new StatementPriority();
+  const turn = new StatementTurn(data.turn);
+  const store = new PageStore(pageLimits);
+  store.memory.mostFrames = store.memory.transactionFrames;
+  store.memory.spillWriter = new SpillWriter(crc);
+  const all = { ...limits, cachePages, readerCachePages: cachePages, countsMemory: true };
+  const runner = new StatementRunner({
+    engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
+    store,
+    pages: new SharedPages({
+      ...logReading,
+      read: (...where) => turn.rest(() => logReading.read(...where)),
+      // A number is the slot of a page that this thread cannot read.
+      ask: (slot) => port.postMessage(slot),
+    }),
+    spillFile: (descriptor) => new NodeScratchFile(directory, descriptor),
+    post: (message: FromSqlThread) => port.postMessage(message),
+    onProgress: () => {
+      priority.check();
+      turn.await();
+    },
+    isSpent: () => !priority.end(),
+  });
+  port.on('message', (message: ToSqlThread) => {
+    turn.work(() => {
+      if (message.type === 'more') runner.more(message.id);
+      else if (message.type === 'rollBack') runner.rollBack();
+      else {
+        priority.begin();
+        runner.run(message.job);
+      }
+    });
+  });
+  collectWhenIdle();
+  // The first message says that the thread is ready.
+  port.postMessage(undefined);
+}
+
+assert(parentPort !== null, 'this file runs as a thread');
+run(parentPort, workerData as SqlThreadData);

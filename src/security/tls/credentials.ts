@@ -1,0 +1,109 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { UsageError } from '../../base/errors.ts';
+import { textOfFile } from '../../base/text-file.ts';
+import type { TlsFiles } from '../../operations/settings/tls-files.ts';
+
+/** The contents of `TlsFiles`. Plain data, which may cross to another thread. */
+export interface TlsCredentials {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca: string;
+}
+
+/**
+ * Reads the files, and checks that they belong together.
+ * @throws UsageError that names the file and the mistake
+ */
+export async function readCredentials(files: TlsFiles): Promise<TlsCredentials> {
+  const { cert, key } = await readKeyPair(
+    files,
+    'make a new one, for example with `dqlited cert renew`',
+  );
+  const ca = (await Promise.all(files.ca.map(textOf))).join('\n');
+  if (!isSignedBy(certificatesIn(cert, files.cert), certificatesIn(ca, files.ca.join(', ')))) {
+    throw new UsageError(
+      `the certificate in ${files.cert} is signed by no CA in ${files.ca.join(', ')}: the other servers would refuse it`,
+    );
+  }
+  return { cert, key, ca };
+}
+
+/** A certificate with those behind it, and its key: the paths of their files, or the contents. */
+export type KeyPair = Pick<TlsCredentials, 'cert' | 'key'>;
+
+/**
+ * Reads a certificate and its key, and checks that they belong together.
+ * @param whenExpired the advice for a certificate that has expired
+ * @throws UsageError that names the file and the mistake
+ */
+export async function readKeyPair(files: KeyPair, whenExpired: string): Promise<KeyPair> {
+  const [cert, key] = await Promise.all([textOf(files.cert), textOf(files.key)]);
+  const [own] = certificatesIn(cert, files.cert);
+  if (own?.checkPrivateKey(parsedKey(key, files.key)) !== true) {
+    throw new UsageError(`${files.key} is not the key of the certificate in ${files.cert}`);
+  }
+  if (Date.parse(own.validTo) < Date.now()) {
+    throw new UsageError(
+      `the certificate in ${files.cert} has expired on ${own.validTo}: ${whenExpired}`,
+    );
+  }
+  return { cert, key };
+}
+
+/** The own certificate of a set, which comes first in its file. */
+export function ownCertificate({ cert }: KeyPair): X509Certificate {
+  return new X509Certificate(cert);
+}
+
+/** The certificates of the trusted CAs of a set. */
+export function authoritiesOf({ ca }: TlsCredentials): X509Certificate[] {
+  return certificatesIn(ca, 'the CAs');
+}
+
+/**
+ * Whether one of `authorities` has signed a certificate of `chain`, or is one. For certificates that OpenSSL has accepted before:
+ * this function does not check what else makes a chain valid.
+ */
+export function isSignedBy(
+  chain: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): boolean {
+  return chain.some((certificate) =>
+    authorities.some(
+      (authority) =>
+        certificate.fingerprint256 === authority.fingerprint256 ||
+        (certificate.checkIssued(authority) && certificate.verify(authority.publicKey)),
+    ),
+  );
+}
+
+function certificatesIn(text: string, source: string): X509Certificate[] {
+  const parts = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+  if (parts.length === 0) throw new UsageError(`${source} holds no certificate in PEM form`);
+  try {
+    return parts.map((part) => new X509Certificate(part));
+  } catch (error) {
+    const reason = (error as Error).message;
+    throw new UsageError(`${source} holds a damaged certificate: ${reason}`, { cause: error });
+  }
+}
+
+function parsedKey(text: string, source: string): ReturnType<typeof createPrivateKey> {
+  try {
+    return createPrivateKey(text);
+  } catch (error) {
+    const problem = /ENCRYPTED/.test(text) ? 'a key with a password' : 'no private key in PEM form';
+    throw new UsageError(`${source} holds ${problem}: TLS needs a key without one`, {
+      cause: error,
+    });
+  }
+}
+
+async function textOf(path: string): Promise<string> {
+  return readFile(path)
+    .then(textOfFile)
+    .catch((error: Error) => {
+      throw new UsageError(`TLS cannot use ${path}: ${error.message}`, { cause: error });
+    });
+}

@@ -1,0 +1,83 @@
+import type { Socket } from 'node:net';
+import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
+import { UsageError } from '../../base/errors.ts';
+import { FileWatch } from '../../runtime/process/file-watch.ts';
+import { type KeyPair, ownCertificate, readKeyPair } from './credentials.ts';
+import type { ServerTlsOptions } from './server-tls.ts';
+import { shakeHands } from './tls-acceptor.ts';
+
+/** What `HttpTls` works with. */
+export interface HttpTlsOptions extends Pick<ServerTlsOptions, 'audit' | 'logger'> {
+  readonly files: KeyPair;
+}
+
+interface Loaded {
+  readonly pair: KeyPair;
+  readonly context: SecureContext;
+}
+
+/**
+ * The certificate of the address of --http, usually from a public CA. It is read again when its files change. Clients are not asked
+ * for a certificate, because a browser would ask its user for one.
+ */
+export class HttpTls {
+  readonly #options: HttpTlsOptions;
+  readonly #watch: FileWatch;
+  #loaded: Loaded;
+
+  /** @throws UsageError when the files cannot be used */
+  static async open(options: HttpTlsOptions): Promise<HttpTls> {
+    return new HttpTls(options, await load(options.files));
+  }
+
+  private constructor(options: HttpTlsOptions, loaded: Loaded) {
+    this.#options = options;
+    this.#loaded = loaded;
+    this.#watch = new FileWatch([options.files.cert, options.files.key], () => void this.reload());
+  }
+
+  /** Starts a handshake: see `TlsAcceptor.accept`. */
+  accept(
+    socket: Socket,
+    secured: (socket: TLSSocket) => void,
+    failed: (error: Error) => void,
+  ): TLSSocket {
+    const secure = new TLSSocket(socket, {
+      isServer: true,
+      secureContext: this.#loaded.context,
+      ALPNProtocols: ['http/1.1'],
+    });
+    return shakeHands(secure, () => secured(secure), failed);
+  }
+
+  /** Reads the files again. Open connections stay. */
+  async reload(): Promise<void> {
+    const { audit, files, logger } = this.#options;
+    try {
+      const loaded = await load(files);
+      if (loaded.pair.cert === this.#loaded.pair.cert) return;
+      this.#loaded = loaded;
+      const validUntil = new Date(ownCertificate(loaded.pair).validTo).toISOString();
+      audit.record('certificates changed', { name: '--http', validUntil, closedConnections: 0 });
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      logger.error(
+        { err: error },
+        'the new certificate for --http cannot be used: the old one stays',
+      );
+    }
+  }
+
+  close(): void {
+    this.#watch.close();
+  }
+}
+
+async function load(files: KeyPair): Promise<Loaded> {
+  const pair = await readKeyPair(files, 'renew it');
+  try {
+    return { pair, context: createSecureContext({ ...pair, minVersion: 'TLSv1.2' }) };
+  } catch (cause) {
+    throw new UsageError(`TLS cannot use ${files.cert}: ${(cause as Error).message}`, { cause });
+  }
+}

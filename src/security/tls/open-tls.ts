@@ -1,0 +1,33 @@
+import type { Logger } from '../../base/logger.ts';
+import type { Settings } from '../../operations/settings/options.ts';
+import type { TlsSettings } from '../../operations/settings/tls-files.ts';
+import { tlsFilesOf } from '../../operations/settings/tls-files.ts';
+import type { HttpTls } from './http-tls.ts';
+import type { ServerTls, ServerTlsOptions } from './server-tls.ts';
+
+/**
+ * Reads the certificates of a server. Undefined when its settings name none. The code for TLS is loaded only when it is needed,
+ * because it takes time and memory.
+ * @throws UsageError when the files cannot be used
+ */
+export async function openTls(
+  settings: TlsSettings,
+  audit: ServerTlsOptions['audit'],
+  logger: Logger,
+): Promise<ServerTls | undefined> {
+  const files = tlsFilesOf(settings);
+  if (files === undefined) return undefined;
+  const { ServerTls } = await import('./server-tls.ts');
+  return ServerTls.open({ files, required: settings.tls !== 'optional', audit, logger });
+}
+
+/** The same for the certificate of --http. */
+export async function openHttpTls(
+  { httpTlsCert: cert, httpTlsKey: key }: Pick<Settings, 'httpTlsCert' | 'httpTlsKey'>,
+  audit: ServerTlsOptions['audit'],
+  logger: Logger,
+): Promise<HttpTls | undefined> {
+  if (cert === undefined || key === undefined) return undefined;
+  const { HttpTls } = await import('./http-tls.ts');
+  return HttpTls.open({ files: { cert, key }, audit, logger });
+}

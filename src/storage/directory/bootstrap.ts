@@ -1,0 +1,79 @@
+import { createHash, randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { UsageError } from '../../base/errors.ts';
+import type { Index, ServerId, Term } from '../../base/ids.ts';
+import { encodeConfiguration } from '../../protocol/configuration.ts';
+import type { Configuration } from '../../protocol/log.ts';
+import { type Disk, writeWhole } from '../disk/disk.ts';
+import { encodeSegment } from '../log/segment.ts';
+import { closedSegmentName, parseFileName } from './file-names.ts';
+import { loadMetadata, storeMetadata } from './metadata.ts';
+
+/** Whether a directory holds no log, no snapshot and no vote. */
+export async function isFresh(disk: Disk, directory: string): Promise<boolean> {
+  const names = await disk.list(directory);
+  if (names.some((name) => holdsLog(name))) return false;
+  const { vote } = await loadMetadata(disk, directory, names);
+  // Term 1 without a log: `bootstrap` was interrupted after it stored the term.
+  return vote.term <= 1 && vote.votedFor === undefined;
+}
+
+/**
+ * Prepares a fresh directory for the first server of a new cluster: term 1, and a log with one entry that names the
+ * members. The other servers of the cluster start with empty directories, and the first server adds them.
+ *
+ * @throws UsageError when the directory is not fresh
+ */
+export async function bootstrap(
+  disk: Disk,
+  directory: string,
+  configuration: Configuration,
+): Promise<void> {
+  if (!(await isFresh(disk, directory))) {
+    throw new UsageError(`${directory} holds the data of a server: choose an empty directory`);
+  }
+  const names = await disk.list(directory);
+  await removeUnfinished(disk, directory, names);
+  const metadata = await loadMetadata(disk, directory, names);
+  const vote = { term: 1 as Term, votedFor: undefined };
+  if (metadata.vote.term < 1) await storeMetadata(disk, directory, metadata, vote);
+  const first = 1 as Index;
+  const data = encodeConfiguration(configuration);
+  const segment = encodeSegment([{ index: first, term: 1 as Term, type: 'change', data }]);
+  const temporary = join(directory, 'tmp-bootstrap');
+  await writeWhole(disk, temporary, segment);
+  await disk.rename(temporary, join(directory, closedSegmentName(first, first)));
+  await disk.syncDirectory(directory);
+}
+
+/** Removes the temporary files of an interrupted bootstrap. */
+async function removeUnfinished(
+  disk: Disk,
+  directory: string,
+  names: readonly string[],
+): Promise<void> {
+  for (const name of names) {
+    if (parseFileName(name).kind === 'temporary') await disk.remove(join(directory, name));
+  }
+}
+
+/**
+ * An id for a new server, computed as go-dqlite does: SHA-1 of the address and the nanoseconds since 1970 (u64); the
+ * last 8 bytes of the hash are the id (little-endian).
+ */
+export function generatedServerId(address: string, nanoseconds: bigint): ServerId {
+  const time = Buffer.alloc(8);
+  time.writeBigUInt64LE(nanoseconds);
+  const digest = createHash('sha1').update(address).update(time).digest();
+  return digest.readBigUInt64LE(digest.length - 8) as ServerId;
+}
+
+/** A name for a new cluster. No other cluster has it. */
+export function newClusterName(): string {
+  return randomBytes(8).toString('hex');
+}
+
+function holdsLog(name: string): boolean {
+  const { kind } = parseFileName(name);
+  return kind === 'closed' || kind === 'open' || kind === 'snapshot';
+}

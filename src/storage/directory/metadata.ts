@@ -1,0 +1,170 @@
+import { join } from 'node:path';
+import type { ServerId, Term } from '../../base/ids.ts';
+import type { Vote } from '../../raft/types.ts';
+import { type Disk, readWhole, writeWhole } from '../disk/disk.ts';
+import { StorageError } from '../errors.ts';
+import { rejoin } from '../recovery/findings.ts';
+
+/**
+ * The files metadata1 and metadata2 hold the term and the vote. They are written alternately, so that one of them is always
+ * whole. Each has 32 bytes:
+ *
+ *   u64 format    1
+ *   u64 version   1 for the first write, 2 for the second, ...; metadata1 has the odd versions, metadata2 the even ones
+ *   u64 term
+ *   u64 vote      id of the server that this server voted for in this term, or 0
+ *
+ * They need no checksum: 32 bytes are always in one sector of the disk, which is written completely or not at all. Each
+ * file is created under a temporary name, so that after a crash it is complete or does not exist.
+ */
+const metadataBytes = 32;
+
+/** The term and the vote with their version; version 0 when none was ever stored. */
+export interface Metadata {
+  readonly version: number;
+  readonly vote: Vote;
+}
+
+/** The metadata of a new directory. */
+export const noMetadata: Metadata = {
+  version: 0,
+  vote: { term: 0 as Term, votedFor: undefined },
+};
+
+/** The name of the file that holds this version. */
+function metadataName(version: number): string {
+  return version % 2 === 1 ? 'metadata1' : 'metadata2';
+}
+
+/** Stores `vote` durably, as the version after `previous`. May be called again after a DiskFullError. */
+export async function storeMetadata(
+  disk: Disk,
+  directory: string,
+  previous: Metadata,
+  vote: Vote,
+): Promise<Metadata> {
+  const next = { version: previous.version + 1, vote };
+  const path = join(directory, metadataName(next.version));
+  if (next.version <= 2) await createFile(disk, directory, path, encodeMetadata(next));
+  else await overwrite(disk, path, encodeMetadata(next));
+  return next;
+}
+
+/** Syncs the existing files: an interrupted `storeMetadata` may have written a version that is not durable yet. */
+export async function syncMetadata(
+  disk: Disk,
+  directory: string,
+  names: readonly string[],
+): Promise<void> {
+  for (const name of names) {
+    if (name !== 'metadata1' && name !== 'metadata2') continue;
+    const file = await disk.openForWriting(join(directory, name));
+    try {
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+}
+
+/** The content of a metadata file. */
+export function encodeMetadata({ version, vote }: Metadata): Buffer {
+  const bytes = Buffer.alloc(metadataBytes);
+  bytes.writeBigUInt64LE(1n, 0);
+  bytes.writeBigUInt64LE(BigInt(version), 8);
+  bytes.writeBigUInt64LE(BigInt(vote.term), 16);
+  bytes.writeBigUInt64LE(vote.votedFor ?? 0n, 24);
+  return bytes;
+}
+
+/**
+ * Reads both files and returns the newest version.
+ *
+ * A server that forgets a vote may vote twice in one term, and two leaders may be elected. Therefore a file may be missing
+ * or cut off only when a crash explains it: metadata1 when metadata2 does not exist either (a crash during the first
+ * write), metadata2 when metadata1 holds version 1 (a crash during the second write).
+ *
+ * @throws StorageError when the newest version may be lost
+ */
+export async function loadMetadata(
+  disk: Disk,
+  directory: string,
+  names: readonly string[],
+): Promise<Metadata> {
+  const one = await readVersion(disk, directory, names, 'metadata1');
+  const two = await readVersion(disk, directory, names, 'metadata2');
+  if (one && two) {
+    if (Math.abs(one.version - two.version) === 1) return one.version > two.version ? one : two;
+    const what = `versions ${one.version} and ${two.version} do not follow each other`;
+    throw lost(join(directory, 'metadata2'), what);
+  }
+  if (one && one.version > 1) {
+    throw lost(join(directory, 'metadata2'), `missing or cut off beside version ${one.version}`);
+  }
+  if (two)
+    throw lost(join(directory, 'metadata1'), `missing or cut off beside version ${two.version}`);
+  return one ?? noMetadata;
+}
+
+function lost(path: string, what: string): StorageError {
+  return new StorageError(path, undefined, `term and vote are not certain: ${what}`, rejoin);
+}
+
+async function readVersion(
+  disk: Disk,
+  directory: string,
+  names: readonly string[],
+  name: string,
+): Promise<Metadata | undefined> {
+  if (!names.includes(name)) return undefined;
+  const path = join(directory, name);
+  const bytes = await readWhole(disk, path);
+  if (bytes.length < metadataBytes || bytes.every((byte) => byte === 0)) return undefined;
+  if (bytes.length > metadataBytes) {
+    throw new StorageError(path, metadataBytes, `${bytes.length} bytes instead of 32`, rejoin);
+  }
+  const [format, version, term, votedFor] = [0, 8, 16, 24].map((at) => bytes.readBigUInt64LE(at));
+  if (format !== 1n) throw new StorageError(path, 0, `unknown format ${format}`, rejoin);
+  const metadata = {
+    version: Number(version),
+    vote: {
+      term: Number(term) as Term,
+      votedFor: votedFor === 0n ? undefined : (votedFor as ServerId),
+    },
+  };
+  const inPlace = metadata.version >= 1 && metadataName(metadata.version) === name;
+  if (!inPlace || !Number.isSafeInteger(metadata.version)) {
+    throw new StorageError(path, 8, `version ${version} does not belong here`, rejoin);
+  }
+  if (!Number.isSafeInteger(metadata.vote.term)) {
+    throw new StorageError(path, 16, `term ${term} is not possible`, rejoin);
+  }
+  return metadata;
+}
+
+async function createFile(
+  disk: Disk,
+  directory: string,
+  path: string,
+  bytes: Buffer,
+): Promise<void> {
+  const temporary = join(directory, 'tmp-metadata');
+  await writeWhole(disk, temporary, bytes);
+  try {
+    await disk.rename(temporary, path);
+  } catch (error) {
+    await disk.remove(temporary).catch(() => {});
+    throw error;
+  }
+  await disk.syncDirectory(directory);
+}
+
+async function overwrite(disk: Disk, path: string, bytes: Buffer): Promise<void> {
+  const file = await disk.openForWriting(path);
+  try {
+    await file.write(bytes, 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}

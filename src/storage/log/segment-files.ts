@@ -1,0 +1,73 @@
+import { join } from 'node:path';
+import type { Index } from '../../base/ids.ts';
+import { closedSegmentName } from '../directory/file-names.ts';
+import { createDurably, type Disk, type ReadableFile, type WritableFile } from '../disk/disk.ts';
+import { encodeBatch, segmentFormat, segmentHeaderBytes } from './segment.ts';
+import { scanSegment } from './segment-reader.ts';
+
+/** The indexes of the first and the last entry of a closed segment. They are its name. */
+export interface ClosedSegment {
+  readonly first: Index;
+  readonly last: Index;
+}
+
+/**
+ * Turns an open segment into a closed one: cuts the file after its last batch and renames it, durably. `segment` holds the
+ * indexes of its entries. Also repairs a closed segment.
+ */
+export async function closeSegmentFile(
+  disk: Disk,
+  directory: string,
+  path: string,
+  usedBytes: number,
+  segment: ClosedSegment,
+): Promise<void> {
+  const file = await disk.openForWriting(path);
+  try {
+    await file.truncate(usedBytes);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  const closedPath = join(directory, closedSegmentName(segment.first, segment.last));
+  if (closedPath !== path) await disk.rename(path, closedPath);
+  await disk.syncDirectory(directory);
+}
+
+/**
+ * Copies the entries of a segment that come before the entry `end` to a new file. `first` is the index of the segment's
+ * first entry. When anything fails the new file is removed again.
+ */
+export async function copySegmentUpTo(
+  disk: Disk,
+  from: string,
+  to: string,
+  first: Index,
+  end: Index,
+): Promise<void> {
+  const source = await disk.openForReading(from);
+  try {
+    await createDurably(disk, to, (target) => copyBatches(source, target, first, end));
+  } finally {
+    await source.close();
+  }
+}
+
+async function copyBatches(
+  source: ReadableFile,
+  target: WritableFile,
+  first: Index,
+  end: Index,
+): Promise<void> {
+  const format = Buffer.alloc(segmentHeaderBytes);
+  format.writeUInt32LE(segmentFormat, 0);
+  await target.write(format, 0);
+  let offset = segmentHeaderBytes;
+  await scanSegment(source, first, async ({ entries }) => {
+    const kept = entries.filter((entry) => entry.index < end);
+    if (kept.length === 0) return;
+    const batch = encodeBatch(kept);
+    await target.write(batch, offset);
+    offset += batch.length;
+  });
+}

@@ -1,0 +1,264 @@
+import type { Index } from '../../base/ids.ts';
+import type { Entry } from '../../raft/types.ts';
+import { crc } from '../disk/crc.ts';
+import type { ReadableFile } from '../disk/disk.ts';
+import {
+  batchCount,
+  batchDataBytes,
+  batchHeaderBytes,
+  dataMatches,
+  decodeEntries,
+  entryHeaderBytes,
+  headerMatches,
+  mayStartBatch,
+  segmentFormat,
+  segmentHeaderBytes,
+} from './segment.ts';
+
+/** One batch of a segment, with correct checksums. */
+export interface Batch {
+  readonly offset: number;
+  readonly sizeBytes: number;
+  readonly entries: readonly Entry[];
+}
+
+/** What follows the last readable batch of a segment. */
+export type SegmentEnd =
+  /** The end of the file. */
+  | { readonly kind: 'exact' }
+  /** Zeros up to the end of the file: the unused space of an open segment. */
+  | { readonly kind: 'zeros' }
+  /** Other bytes. `wholeBatchAt` is the offset of the next whole batch behind them, if there is one. */
+  | {
+      readonly kind: 'damaged';
+      readonly offset: number;
+      readonly what: string;
+      readonly wholeBatchAt: number | undefined;
+    };
+
+/** The result of reading a segment. `batches` and `entries` are numbers. */
+export interface SegmentScan {
+  readonly batches: number;
+  readonly entries: number;
+  /** Where the last readable batch ends; 0 when the file does not start with a known format. */
+  readonly usedBytes: number;
+  readonly end: SegmentEnd;
+}
+
+/**
+ * Reads a segment up to the first damage and calls `visit` for each batch. `first` is the index of the segment's first
+ * entry. Holds only 1 MiB of the file in memory, or one batch if it is longer. The data of an entry points into that memory:
+ * copy the data if you keep only a few entries.
+ */
+export async function scanSegment(
+  file: ReadableFile,
+  first: Index,
+  visit: (batch: Batch) => void | Promise<void>,
+  checksum = crc,
+): Promise<SegmentScan> {
+  const window = new Window(file, checksum);
+  const format = await readFormat(window);
+  if (format !== undefined) return { batches: 0, entries: 0, usedBytes: 0, end: format };
+  let offset = segmentHeaderBytes;
+  let batches = 0;
+  let entries = 0;
+  for (;;) {
+    const found = await readBatch(window, offset, (first + entries) as Index);
+    if (found.kind !== 'batch') {
+      const end = await judgeEnd(window, offset, found);
+      return { batches, entries, usedBytes: offset, end };
+    }
+    await visit(found.batch);
+    batches += 1;
+    entries += found.batch.entries.length;
+    offset += found.batch.sizeBytes;
+  }
+}
+
+/** Where a batch starts in its segment, and the index of its first entry. */
+export interface BatchPlace {
+  readonly offset: number;
+  readonly first: Index;
+}
+
+/** Finds the batches of a closed segment by their headers. It does not check the data. */
+export async function listBatches(file: ReadableFile, first: Index): Promise<BatchPlace[]> {
+  const window = new Window(file, crc, headerWindowBytes);
+  const places: BatchPlace[] = [];
+  let at: BatchPlace = { offset: segmentHeaderBytes, first };
+  while (at.offset + batchHeaderBytes <= file.sizeBytes) {
+    const { offset } = at;
+    const count = batchCount(await window.at(offset, batchHeaderBytes), file.sizeBytes - offset);
+    if (count === undefined) break;
+    const headerBytes = batchHeaderBytes + count * entryHeaderBytes;
+    const header = await window.at(offset, headerBytes);
+    if (!headerMatches(header)) break;
+    places.push(at);
+    const next = offset + headerBytes + batchDataBytes(header);
+    at = { offset: next, first: (at.first + count) as Index };
+  }
+  return places;
+}
+
+/** Reads one batch. Undefined: it is damaged. */
+export async function readBatchAt(
+  file: ReadableFile,
+  { first, offset }: BatchPlace,
+  checksum = crc,
+): Promise<Batch | undefined> {
+  const found = await readBatch(new Window(file, checksum, headerWindowBytes), offset, first);
+  return found.kind === 'batch' ? found.batch : undefined;
+}
+
+/** Whether a file holds only zeros: an open segment without entries. */
+export function isUnwritten(file: ReadableFile): Promise<boolean> {
+  return new Window(file, crc).isZeroFrom(0);
+}
+
+type Found =
+  | { readonly kind: 'batch'; readonly batch: Batch }
+  | { readonly kind: 'end' }
+  | {
+      readonly kind: 'damaged';
+      readonly what: string;
+      /** The offset behind the damaged batch; undefined when its length is unknown. */
+      readonly nextAt: number | undefined;
+      /** The checksums are correct, but we cannot read the content: a crash cannot cause this. */
+      readonly whole: boolean;
+    };
+
+/** Reads a file through a buffer. */
+class Window {
+  readonly sizeBytes: number;
+  readonly checksum: typeof crc;
+  readonly #file: ReadableFile;
+  #bytes: Buffer = Buffer.alloc(0);
+  #from = 0;
+  readonly #leastBytes: number;
+
+  /** @param leastBytes is read at a time, or more when a piece is longer */
+  constructor(file: ReadableFile, checksum: typeof crc, leastBytes = windowBytes) {
+    this.#file = file;
+    this.#leastBytes = leastBytes;
+    this.checksum = checksum;
+    this.sizeBytes = file.sizeBytes;
+  }
+
+  /** Returns `length` bytes from `offset`. They must lie inside the file. */
+  async at(offset: number, length: number): Promise<Buffer> {
+    const start = offset - this.#from;
+    if (start >= 0 && start + length <= this.#bytes.length) {
+      return this.#bytes.subarray(start, start + length);
+    }
+    const size = Math.min(Math.max(length, this.#leastBytes), this.sizeBytes - offset);
+    // A new buffer each time: entries that were handed out point into the old one.
+    const bytes = Buffer.allocUnsafeSlow(size);
+    const count = await this.#file.read(bytes, offset);
+    if (count < size) bytes.fill(0, count);
+    this.#bytes = bytes;
+    this.#from = offset;
+    return bytes.subarray(0, length);
+  }
+
+  /** Whether the file holds only zeros from `offset` to its end. */
+  async isZeroFrom(offset: number): Promise<boolean> {
+    if (offset >= this.sizeBytes) return true;
+    const firstBytes = Math.min(this.#leastBytes, this.sizeBytes - offset);
+    if (!isZero(await this.at(offset, firstBytes))) return false;
+    // No entry points into the rest, so one buffer is enough for it.
+    const buffer = Buffer.allocUnsafeSlow(windowBytes);
+    for (let at = offset + firstBytes; at < this.sizeBytes; at += windowBytes) {
+      if (!isZero(buffer.subarray(0, await this.#file.read(buffer, at)))) return false;
+    }
+    return true;
+  }
+}
+
+const windowBytes = 1024 * 1024;
+
+/** Enough for the headers of a batch. */
+const headerWindowBytes = 64 * 1024;
+
+const zeros = Buffer.alloc(windowBytes);
+
+function isZero(bytes: Buffer): boolean {
+  return bytes.equals(zeros.subarray(0, bytes.length));
+}
+
+/** Checks the format word at the start. Returns undefined when the format is known; otherwise what the file holds. */
+async function readFormat(window: Window): Promise<SegmentEnd | undefined> {
+  if (window.sizeBytes === 0) return { kind: 'exact' };
+  if (await window.isZeroFrom(0)) return { kind: 'zeros' };
+  const word = await window.at(0, Math.min(segmentHeaderBytes, window.sizeBytes));
+  const known = word.length === segmentHeaderBytes && word.readBigUInt64LE(0);
+  if (known === BigInt(segmentFormat)) return undefined;
+  const what =
+    known === false ? 'the file is cut off in its first word' : `unknown segment format ${known}`;
+  return {
+    kind: 'damaged',
+    offset: 0,
+    what,
+    wholeBatchAt: await findBatch(window, segmentHeaderBytes),
+  };
+}
+
+async function readBatch(window: Window, offset: number, first: Index): Promise<Found> {
+  const remaining = window.sizeBytes - offset;
+  if (remaining <= 0) return { kind: 'end' };
+  if (remaining < batchHeaderBytes) return cutOff;
+  const count = batchCount(await window.at(offset, batchHeaderBytes), remaining);
+  if (count === undefined) return damaged('a batch header is not possible');
+  const headerBytes = batchHeaderBytes + count * entryHeaderBytes;
+  const checked = await window.at(offset, headerBytes);
+  if (!headerMatches(checked)) return damaged('the checksum of a batch header is wrong');
+  const sizeBytes = headerBytes + batchDataBytes(checked);
+  if (sizeBytes > remaining) return cutOff;
+  const bytes = await window.at(offset, sizeBytes);
+  const header = bytes.subarray(0, headerBytes);
+  const data = bytes.subarray(headerBytes);
+  if (!dataMatches(header, data, window.checksum)) {
+    const what = 'the checksum of the data of a batch is wrong';
+    return { kind: 'damaged', what, nextAt: offset + sizeBytes, whole: false };
+  }
+  const entries = decodeEntries(header, data, first);
+  if (entries === undefined) {
+    const what = 'a batch holds an entry of an unknown type';
+    return { kind: 'damaged', what, nextAt: undefined, whole: true };
+  }
+  return { kind: 'batch', batch: { offset, sizeBytes, entries } };
+}
+
+function damaged(what: string): Found {
+  return { kind: 'damaged', what, nextAt: undefined, whole: false };
+}
+
+const cutOff: Found = damaged('a batch is cut off by the end of the file');
+
+async function judgeEnd(
+  window: Window,
+  offset: number,
+  found: Exclude<Found, { kind: 'batch' }>,
+): Promise<SegmentEnd> {
+  if (found.kind === 'end') return { kind: 'exact' };
+  if (await window.isZeroFrom(offset)) return { kind: 'zeros' };
+  const { what, whole, nextAt } = found;
+  const wholeBatchAt = whole ? offset : await findBatch(window, nextAt ?? offset + 8);
+  return { kind: 'damaged', offset, what, wholeBatchAt };
+}
+
+/** Searches for a batch with correct checksums from `from` on. Returns the offset of the first one. */
+async function findBatch(window: Window, from: number): Promise<number | undefined> {
+  const shortest = batchHeaderBytes + entryHeaderBytes;
+  for (let start = from; start + shortest <= window.sizeBytes; start += searchStepBytes) {
+    const length = Math.min(searchStepBytes + shortest, window.sizeBytes - start);
+    const bytes = await window.at(start, length);
+    for (let at = 0; at + shortest <= length; at += 8) {
+      if (!mayStartBatch(bytes, at, window.sizeBytes - start - at)) continue;
+      const found = await readBatch(window, start + at, 1 as Index);
+      if (found.kind === 'batch') return start + at;
+    }
+  }
+  return undefined;
+}
+
+const searchStepBytes = windowBytes / 2;

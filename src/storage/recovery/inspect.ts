@@ -1,0 +1,107 @@
+import { join } from 'node:path';
+import { UsageError, WireError } from '../../base/errors.ts';
+import type { Index, ServerId, Term } from '../../base/ids.ts';
+import { decodeConfiguration } from '../../protocol/configuration.ts';
+import type { Configuration, EntryName } from '../../protocol/log.ts';
+import { checkCheckpoint } from '../checkpoint/check-file.ts';
+import { type Identity, readIdentity } from '../directory/app-files.ts';
+import { directoryUser } from '../directory/directory-lock.ts';
+import { checkpointName } from '../directory/file-names.ts';
+import type { Disk } from '../disk/disk.ts';
+import { StorageError } from '../errors.ts';
+import type { Finding } from './findings.ts';
+import type { SegmentReport } from './segment-survey.ts';
+import { firstIndex, type Survey, survey } from './survey.ts';
+import type { SnapshotReport } from './survey-snapshots.ts';
+
+/** What a data directory holds, and what is wrong with it. */
+export interface DirectoryReport {
+  readonly directory: string;
+  /** The process that uses the directory. When there is one, the files may have changed while they were read. */
+  readonly inUseBy: string | undefined;
+  readonly identity: Identity | undefined;
+  /** Undefined when the metadata is damaged. */
+  readonly term: Term | undefined;
+  readonly votedFor: ServerId | undefined;
+  readonly firstIndex: Index | undefined;
+  readonly lastIndex: Index;
+  readonly lastTerm: Term | undefined;
+  /** The newest configuration in the log or the snapshot, committed or not, and the index of its entry. */
+  readonly configuration: { readonly index: Index; readonly value: Configuration } | undefined;
+  /** Sorted by name. */
+  readonly segments: readonly SegmentReport[];
+  /** Newest first. */
+  readonly snapshots: readonly SnapshotReport[];
+  /** The last entry of the checkpoint. Undefined: there is none, or it is damaged. */
+  readonly checkpoint: EntryName | undefined;
+  readonly findings: readonly Finding[];
+  /** Whether a server starts with this directory without `--auto-recovery`. */
+  readonly startable: boolean;
+}
+
+/** Reads and checks every file of a data directory, of dqlited or of C dqlite. Changes nothing. */
+export async function inspectDirectory(disk: Disk, directory: string): Promise<DirectoryReport> {
+  const found = await survey({ disk, directory, trailingEntries: undefined, allSnapshots: true });
+  const findings = [...found.findings];
+  const { log, metadata } = found;
+  return {
+    directory,
+    inUseBy: await directoryUser(directory),
+    identity: await identityOrFinding(directory, findings),
+    term: metadata?.vote.term,
+    votedFor: metadata?.vote.votedFor,
+    firstIndex: firstIndex(log),
+    lastIndex: (log.next - 1) as Index,
+    lastTerm: log.lastTerm ?? found.snapshot?.term,
+    configuration: newestConfiguration(found),
+    segments: [...log.segments].sort((a, b) => (a.name < b.name ? -1 : 1)),
+    snapshots: found.snapshots,
+    checkpoint: await checkpointOrFinding(disk, directory, findings),
+    findings,
+    startable: findings.every(({ severity }) => severity !== 'error'),
+  };
+}
+
+async function checkpointOrFinding(
+  disk: Disk,
+  directory: string,
+  findings: Finding[],
+): Promise<EntryName | undefined> {
+  if (!(await disk.list(directory)).includes(checkpointName)) return undefined;
+  try {
+    const meta = await checkCheckpoint(disk, join(directory, checkpointName));
+    return meta && { index: meta.index, term: meta.term };
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error;
+    const { path, offset, what } = error;
+    const nextStep = 'Nothing needs to be done: snapshot and log hold the same data';
+    findings.push({ severity: 'warning', path, offset, what, nextStep });
+    return undefined;
+  }
+}
+
+async function identityOrFinding(
+  directory: string,
+  findings: Finding[],
+): Promise<Identity | undefined> {
+  try {
+    return await readIdentity(directory);
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+    const [what = '', nextStep = ''] = error.message.split(': ');
+    findings.push({ severity: 'error', path: directory, offset: undefined, what, nextStep });
+    return undefined;
+  }
+}
+
+function newestConfiguration({ log, snapshot }: Survey): DirectoryReport['configuration'] {
+  const { lastChange } = log;
+  if (lastChange !== undefined && lastChange.index > (snapshot?.configurationIndex ?? 0)) {
+    try {
+      return { index: lastChange.index, value: decodeConfiguration(lastChange.data) };
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error;
+    }
+  }
+  return snapshot && { index: snapshot.configurationIndex, value: snapshot.configuration };
+}

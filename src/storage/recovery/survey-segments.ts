@@ -1,0 +1,381 @@
+import { join } from 'node:path';
+import type { Index, Term } from '../../base/ids.ts';
+import type { ReleasedEntry } from '../../protocol/released-entry.ts';
+import type { Entry } from '../../raft/types.ts';
+import { closedSegmentName, parseFileName } from '../directory/file-names.ts';
+import { readingAhead } from '../disk/read-ahead.ts';
+import { type EntryPlace, visitPlaces } from '../log/entry-place.ts';
+import type { ClosedSegment } from '../log/segment-files.ts';
+import {
+  closedSegments,
+  type NamedSegment,
+  type OpenSegment,
+  openSegments,
+} from '../log/segment-names.ts';
+import {
+  type Batch,
+  type SegmentEnd,
+  type SegmentScan,
+  scanSegment,
+} from '../log/segment-reader.ts';
+import { type Finding, type Repair, rejoin, rejoinOrCut } from './findings.ts';
+import { HeadsAhead } from './heads-ahead.ts';
+import { KeptEntries } from './kept-entries.ts';
+import { firstNeeded } from './needed-segments.ts';
+import type { SegmentReport, SegmentSurvey, SegmentSurveyOptions } from './segment-survey.ts';
+import { findUnwritten, type Unwritten } from './unwritten-segments.ts';
+
+/** Reads and checks every segment, and finds out which of them form the log. Changes nothing. */
+export async function surveySegments(options: SegmentSurveyOptions): Promise<SegmentSurvey> {
+  const survey = new LogSurvey(options);
+  await survey.run();
+  return survey;
+}
+
+class LogSurvey implements SegmentSurvey {
+  readonly segments: SegmentReport[] = [];
+  readonly findings: Finding[] = [];
+  readonly repairs: Repair[] = [];
+  closed: ClosedSegment[] = [];
+  readonly kept: KeptEntries;
+  next: Index;
+  lastTerm: Term | undefined;
+  highestTerm = 0 as Term;
+  lastChange: Entry | undefined;
+  termAtSnapshot: Term | undefined;
+  termAtCheckpoint: Term | undefined;
+  readonly #options: SegmentSurveyOptions;
+  readonly #snapshotIndex: Index;
+  /** Closed segments that end before this entry are not read. */
+  #needed = 0 as Index;
+  #heads: HeadsAhead | undefined;
+  #unwritten: Promise<Unwritten> = Promise.resolve(new Map());
+
+  constructor(options: SegmentSurveyOptions) {
+    this.#options = options;
+    this.kept = new KeptEntries(options);
+    this.#snapshotIndex = options.snapshot?.index ?? (0 as Index);
+    this.next = (this.#snapshotIndex + 1) as Index;
+  }
+
+  async run(): Promise<void> {
+    const open = openSegments(this.#options.names);
+    const run = this.#contiguousRun(closedSegments(this.#options.names));
+    // The spare segments are not in the cache of the operating system. The disk reads them beside the others.
+    this.#unwritten = findUnwritten(this.#options, open);
+    // The step that waits for `#unwritten` gets the error.
+    this.#unwritten.catch(() => {});
+    const { checkpoint, directory, disk, keepBytes = Number.POSITIVE_INFINITY } = this.#options;
+    if (checkpoint !== undefined) {
+      const needed = { checkpoint: checkpoint.index, keepFrom: this.#options.keepFrom, keepBytes };
+      this.#needed = await firstNeeded(disk, directory, run, needed);
+      const wanted = run.filter(({ last }) => last >= this.#needed);
+      this.#heads = new HeadsAhead(disk, directory, checkpoint.index, wanted);
+    }
+    if ((await this.#readRun(run, open)) && (await this.#readOpen(open))) {
+      this.#checkContradiction();
+    }
+    await this.#unwritten;
+    if (checkpoint === undefined) await this.#reportOthers();
+  }
+
+  /** Reads the closed segments. Returns false when the log cannot be read further. */
+  async #readRun(run: readonly NamedSegment[], open: readonly OpenSegment[]): Promise<boolean> {
+    const last = run.at(-1)?.last ?? this.#snapshotIndex;
+    if (last < this.#snapshotIndex) {
+      const [later] = await this.#written(open);
+      if (later !== undefined) return this.#refuseGap(last + 1, this.#snapshotIndex, later);
+      for (const segment of run) this.#removeCovered(segment.name);
+      return true;
+    }
+    const oldest = run[0];
+    if (oldest !== undefined) {
+      if (oldest.first > this.next) return this.#refuseGap(this.next, oldest.first - 1, oldest);
+      this.next = oldest.first;
+    }
+    for (const segment of run) if (!(await this.#readClosed(segment, run, open))) return false;
+    return true;
+  }
+
+  /**
+   * The newest closed segment, and the segments before it without a gap. The others overlap with these, or the snapshot
+   * covers them: plans their repair.
+   */
+  #contiguousRun(all: readonly NamedSegment[]): NamedSegment[] {
+    const rest = [...all].sort((a, b) => b.last - a.last || a.first - b.first);
+    const run: NamedSegment[] = [];
+    for (const segment of rest) {
+      const following = run[0];
+      if (following === undefined || segment.last === following.first - 1) run.unshift(segment);
+      else if (segment.last >= following.first) this.#setOverlapAside(segment.name);
+      else if (segment.last <= this.#snapshotIndex) this.#removeCovered(segment.name);
+    }
+    return run;
+  }
+
+  /** Reads one closed segment. Returns false when the log cannot be read further. */
+  async #readClosed(
+    segment: NamedSegment,
+    run: readonly NamedSegment[],
+    open: readonly OpenSegment[],
+  ): Promise<boolean> {
+    if (segment.last < this.#needed) {
+      this.closed.push({ first: segment.first, last: segment.last });
+      this.next = (segment.last + 1) as Index;
+      return true;
+    }
+    if (await this.#readHeads(segment)) return true;
+    const scan = await this.#scan(segment.name, 'closed', segment.first);
+    const damage = closedDamage(scan, segment);
+    const path = this.#path(segment.name);
+    if (damage === undefined) {
+      if (scan.end.kind === 'zeros') this.#cutZeros(path, scan, segment);
+      this.closed.push({ first: segment.first, last: segment.last });
+      this.next = (segment.last + 1) as Index;
+      return true;
+    }
+    if (segment.last <= this.#snapshotIndex) {
+      this.#warn(path, damage.offset, damage.what, 'The snapshot covers it: it is moved aside');
+      this.repairs.push({ kind: 'moveAside', path });
+      this.closed = [];
+      this.kept.clear();
+      this.termAtCheckpoint = undefined;
+      this.next = (segment.last + 1) as Index;
+      return true;
+    }
+    const isLast = segment === run.at(-1);
+    this.findings.push({
+      severity: 'error',
+      path,
+      ...damage,
+      nextStep: isLast ? rejoinOrCut : rejoin,
+      ...(isLast && {
+        remedy: [...this.#aside(await this.#written(open)), salvage(path, segment.first, scan)],
+      }),
+    });
+    return false;
+  }
+
+  /** With a checkpoint: reads what the start needs of a closed segment. Returns false if it has to be read completely. */
+  async #readHeads({ first, last }: NamedSegment): Promise<boolean> {
+    const entries = await this.#heads?.next();
+    if (entries === undefined) return false;
+    for (const { entry, place } of entries) {
+      if (place !== undefined) this.#note(entry, place);
+      else this.#noteOlder(entry);
+    }
+    this.closed.push({ first, last });
+    this.next = (last + 1) as Index;
+    return true;
+  }
+
+  /** Reads the open segments: they continue the log in the order of their numbers. False when that is not possible. */
+  async #readOpen(open: readonly OpenSegment[]): Promise<boolean> {
+    const unwritten = await this.#unwritten;
+    for (const [at, { name }] of open.entries()) {
+      const path = this.#path(name);
+      const empty = unwritten.get(name);
+      if (empty !== undefined) {
+        this.segments.push(empty);
+        this.repairs.push({ kind: 'remove', path });
+        continue;
+      }
+      const first = this.next;
+      const scan = await this.#scan(name, 'open', first);
+      const segment = { first, last: (first + scan.entries - 1) as Index };
+      if (scan.end.kind === 'damaged') {
+        const later = await this.#written(open.slice(at + 1));
+        if (scan.end.wholeBatchAt !== undefined || later.length > 0) {
+          return this.#refuseOpen(path, scan, scan.end, first, later);
+        }
+        const torn = `${scan.end.what}: a crash cut off a write that was never acknowledged, or the last write is damaged`;
+        this.#warn(path, scan.end.offset, torn, 'The log ends before this place');
+      }
+      if (scan.entries > 0) {
+        this.repairs.push({ kind: 'close', path, usedBytes: scan.usedBytes, segment });
+        this.closed.push(segment);
+        this.next = (segment.last + 1) as Index;
+      } else {
+        this.repairs.push({ kind: scan.end.kind === 'damaged' ? 'moveAside' : 'remove', path });
+      }
+    }
+    return true;
+  }
+
+  #refuseOpen(
+    path: string,
+    scan: SegmentScan,
+    end: Extract<SegmentEnd, { kind: 'damaged' }>,
+    first: Index,
+    later: readonly OpenSegment[],
+  ): false {
+    const proof = later[0]
+      ? `${later[0].name} was written after it`
+      : `a whole batch is at byte ${end.wholeBatchAt}`;
+    this.findings.push({
+      severity: 'error',
+      path,
+      offset: end.offset,
+      what: `${end.what}, and ${proof}: entries that were acknowledged are damaged`,
+      nextStep: rejoinOrCut,
+      remedy: [...this.#aside(later), salvage(path, first, scan)],
+    });
+    return false;
+  }
+
+  /** Moves segments aside, newest first: when a crash interrupts this, the remaining ones still have no gap. */
+  #aside(segments: readonly { readonly name: string }[]): Repair[] {
+    return segments
+      .map(({ name }) => ({ kind: 'moveAside', path: this.#path(name) }) as const)
+      .reverse();
+  }
+
+  /** The segment holds all entries that its name tells. Zeros behind them come from a program that copied the file. */
+  #cutZeros(path: string, { usedBytes }: SegmentScan, { first, last }: NamedSegment): void {
+    this.#warn(path, usedBytes, 'there are zeros behind the entries', 'They are cut off');
+    this.repairs.push({ kind: 'close', path, usedBytes, segment: { first, last } });
+  }
+
+  /** `later` is the first segment behind the gap. */
+  #refuseGap(from: number, to: number, later: { readonly name: string }): false {
+    this.findings.push({
+      severity: 'error',
+      path: this.#options.directory,
+      offset: undefined,
+      what: `entries ${from} to ${to} are in no segment and no snapshot, but ${later.name} holds later entries`,
+      nextStep: rejoin,
+    });
+    return false;
+  }
+
+  /** Adds the segments that were not read so far to `segments`. */
+  async #reportOthers(): Promise<void> {
+    const read = new Set(this.segments.map(({ name }) => name));
+    for (const name of this.#options.names) {
+      const parsed = parseFileName(name);
+      if (read.has(name) || (parsed.kind !== 'closed' && parsed.kind !== 'open')) continue;
+      const first = parsed.kind === 'closed' ? parsed.first : undefined;
+      await this.#scan(name, parsed.kind, first, () => {});
+    }
+  }
+
+  /** The open segments that hold more than zeros. */
+  async #written(open: readonly OpenSegment[]): Promise<OpenSegment[]> {
+    const unwritten = await this.#unwritten;
+    return open.filter(({ name }) => !unwritten.has(name));
+  }
+
+  /**
+   * A snapshot from the leader replaces the whole log. After a crash before the old log was removed, the snapshot's last entry
+   * may have another term in that log. Then the log is outdated and is moved aside.
+   */
+  #checkContradiction(): void {
+    const { snapshot, directory } = this.#options;
+    if (snapshot === undefined || this.termAtSnapshot === undefined) return;
+    if (this.termAtSnapshot === snapshot.term) return;
+    const what = `entry ${snapshot.index} has term ${this.termAtSnapshot} in the log and ${snapshot.term} in the snapshot`;
+    this.#warn(directory, undefined, what, 'The log is older than the snapshot: it is moved aside');
+    const outdated = this.#aside(this.segments);
+    const paths = new Set(outdated.map(({ path }) => path));
+    const others = this.repairs.filter(({ path }) => !paths.has(path));
+    this.repairs.splice(0, this.repairs.length, ...others, ...outdated);
+    this.closed = [];
+    this.kept.clear();
+    this.lastTerm = undefined;
+    this.lastChange = undefined;
+    this.next = (this.#snapshotIndex + 1) as Index;
+  }
+
+  /** Reads a segment and adds it to `segments`. `first` is the index of its first entry, if that is known. */
+  async #scan(
+    name: string,
+    kind: SegmentReport['kind'],
+    first: Index | undefined,
+    visit = (entry: Entry, place: EntryPlace) => this.#note(entry, place),
+  ): Promise<SegmentScan> {
+    const { disk } = this.#options;
+    const segment = { path: this.#path(name) };
+    const file = readingAhead(await disk.openForReading(segment.path));
+    const visitAll = (batch: Batch): void => visitPlaces(batch, segment, visit);
+    try {
+      const scan = await scanSegment(file, first ?? (1 as Index), visitAll, disk.crc);
+      const { batches, usedBytes, end } = scan;
+      const known = first !== undefined && scan.entries > 0;
+      const entries = known ? { first, last: (first + scan.entries - 1) as Index } : undefined;
+      // An open segment gets its name when the log is repaired.
+      if (entries !== undefined)
+        segment.path = this.#path(closedSegmentName(entries.first, entries.last));
+      const report = { name, kind, entries, batches, usedBytes, end: end.kind };
+      this.segments.push({ ...report, fileBytes: file.sizeBytes });
+      return scan;
+    } finally {
+      await file.close();
+    }
+  }
+
+  #note(entry: Entry, place: EntryPlace): void {
+    if (entry.index >= this.#options.keepFrom) this.kept.add(entry, place);
+    this.#noteTerm(entry);
+  }
+
+  #noteOlder(entry: Entry | ReleasedEntry): void {
+    if (entry.index >= this.#options.keepFrom) this.kept.addWithoutData(entry);
+    this.#noteTerm(entry);
+  }
+
+  #noteTerm(entry: Entry | ReleasedEntry): void {
+    if (entry.index === this.#snapshotIndex) this.termAtSnapshot = entry.term;
+    if (entry.index === this.#options.checkpoint?.index) this.termAtCheckpoint = entry.term;
+    if (entry.data !== undefined && entry.type === 'change')
+      this.lastChange = { ...entry, data: Buffer.from(entry.data) };
+    this.lastTerm = entry.term;
+    if (entry.term > this.highestTerm) this.highestTerm = entry.term;
+  }
+
+  #setOverlapAside(name: string): void {
+    const path = this.#path(name);
+    const what =
+      'other segments hold the same entries: a crash interrupted the truncation of the log';
+    this.#warn(path, undefined, what, 'It is moved aside');
+    this.repairs.push({ kind: 'moveAside', path });
+  }
+
+  #removeCovered(name: string): void {
+    const path = this.#path(name);
+    this.findings.push({
+      severity: 'note',
+      path,
+      offset: undefined,
+      what: 'the snapshot covers its entries: a crash interrupted its removal',
+      nextStep: 'The next start removes it',
+    });
+    this.repairs.push({ kind: 'remove', path });
+  }
+
+  #warn(path: string, offset: number | undefined, what: string, nextStep: string): void {
+    this.findings.push({ severity: 'warning', path, offset, what, nextStep });
+  }
+
+  #path(name: string): string {
+    return join(this.#options.directory, name);
+  }
+}
+
+/** Compares a closed segment with its name. Returns what is wrong, or undefined. */
+function closedDamage(
+  scan: SegmentScan,
+  { first, last }: ClosedSegment,
+): { offset: number; what: string } | undefined {
+  const { end, entries, usedBytes } = scan;
+  if (end.kind === 'damaged') return { offset: end.offset, what: end.what };
+  const expected = last - first + 1;
+  if (entries === expected) return undefined;
+  return { offset: usedBytes, what: `holds ${entries} entries, its name says ${expected}` };
+}
+
+/** The repair that keeps the readable entries of a damaged segment. */
+function salvage(path: string, first: Index, { entries, usedBytes }: SegmentScan): Repair {
+  if (entries === 0) return { kind: 'moveAside', path };
+  const segment = { first, last: (first + entries - 1) as Index };
+  return { kind: 'salvage', path, usedBytes, segment };
+}

@@ -1,0 +1,29 @@
+import { join } from 'node:path';
+import type { OpenSegment } from '../log/segment-names.ts';
+import { isUnwritten } from '../log/segment-reader.ts';
+import type { SegmentReport, SegmentSurveyOptions } from './segment-survey.ts';
+
+/** Open segments that hold only zeros, by their names. */
+export type Unwritten = ReadonlyMap<string, SegmentReport>;
+
+/** Reads all open segments at the same time, each up to its first byte that is not zero. */
+export async function findUnwritten(
+  { directory, disk }: SegmentSurveyOptions,
+  open: readonly OpenSegment[],
+): Promise<Unwritten> {
+  const found = new Map<string, SegmentReport>();
+  const look = async ({ name }: OpenSegment): Promise<void> => {
+    const file = await disk.openForReading(join(directory, name));
+    try {
+      if (!(await isUnwritten(file))) return;
+      const fileBytes = file.sizeBytes;
+      const nothing = { entries: undefined, batches: 0, usedBytes: 0 };
+      const end = fileBytes === 0 ? 'exact' : 'zeros';
+      found.set(name, { name, kind: 'open', ...nothing, fileBytes, end });
+    } finally {
+      await file.close();
+    }
+  };
+  await Promise.all(open.map(look));
+  return found;
+}

@@ -1,0 +1,159 @@
+import { loadHashing } from '../../base/hashing.ts';
+import { pageBytes } from '../../protocol/commands.ts';
+import { wordBytes } from '../../protocol/words.ts';
+import type { OwnPages } from '../../raft/ports.ts';
+import type { Disk, ReadableFile } from '../disk/disk.ts';
+import {
+  blockLength,
+  decodeBlock,
+  decodeFrameHeader,
+  frameBlockBytes,
+  frameHeaderBytes,
+} from './lz4-frame.ts';
+
+/** Where the pages of a database are in the content of a snapshot. */
+interface Place {
+  readonly at: number;
+  readonly pageCount: number;
+}
+
+/**
+ * Reads single pages of a snapshot file, also of one that was never finished. Nothing is checked, and what cannot be read is
+ * undefined: see `OwnPages`.
+ */
+export class SnapshotPages implements OwnPages {
+  readonly #file: ReadableFile;
+  /** The place of each block in the file, as far as they are known. */
+  readonly #blocks = [frameHeaderBytes];
+  readonly #databases = new Map<string, Place>();
+  /** Where the next database begins that is not in `#databases`. Undefined: there are no more. */
+  #nextDatabase: number | undefined = 2 * wordBytes;
+  /** The block that was read last. */
+  #last: { readonly number: number; readonly content: Buffer } | undefined;
+
+  private constructor(file: ReadableFile) {
+    this.#file = file;
+  }
+
+  /** Undefined: there is no such file, or its blocks cannot be read one by one. */
+  static async open(disk: Disk, path: string): Promise<SnapshotPages | undefined> {
+    let file: ReadableFile;
+    try {
+      file = await disk.openForReading(path);
+    } catch {
+      return undefined;
+    }
+    const start = Buffer.alloc(frameHeaderBytes);
+    await file.read(start, 0).catch(() => 0);
+    // The header is written last. So a file without one was not finished, and this server has begun it.
+    const header = start.some((byte) => byte !== 0)
+      ? decodeFrameHeader(await loadHashing(), start)
+      : ownStyle;
+    const isReadable =
+      typeof header === 'object' &&
+      header.sizeBytes === frameHeaderBytes &&
+      header.maxBlockBytes === frameBlockBytes &&
+      !(header.linkedBlocks || header.blockChecksums);
+    if (isReadable) return new SnapshotPages(file);
+    await file.close();
+    return undefined;
+  }
+
+  async read(
+    database: string,
+    numbers: readonly number[],
+  ): Promise<readonly (Uint8Array | undefined)[]> {
+    const place = await this.#find(database);
+    const pages: (Uint8Array | undefined)[] = [];
+    for (const number of numbers) {
+      const isThere = place !== undefined && number <= place.pageCount;
+      const at = (place?.at ?? 0) + (number - 1) * pageBytes;
+      pages.push(isThere ? await this.#content(at, pageBytes) : undefined);
+    }
+    return pages;
+  }
+
+  close(): Promise<void> {
+    return this.#file.close();
+  }
+
+  async #find(name: string): Promise<Place | undefined> {
+    while (!this.#databases.has(name) && this.#nextDatabase !== undefined) {
+      this.#nextDatabase = await this.#readHead(this.#nextDatabase);
+    }
+    return this.#databases.get(name);
+  }
+
+  /** Reads what comes before the pages of a database (protocol/snapshot-content.ts). Returns the end of the database. */
+  async #readHead(from: number): Promise<number | undefined> {
+    let name = '';
+    for (let at = from; ; ) {
+      const word = await this.#content(at, wordBytes);
+      if (word === undefined) return undefined;
+      at += wordBytes;
+      const end = word.indexOf(0);
+      name += word.toString('latin1', 0, end < 0 ? wordBytes : end);
+      if (end < 0) continue;
+      const sizes = await this.#content(at, 2 * wordBytes);
+      if (sizes === undefined) return undefined;
+      const pagesAt = at + 2 * wordBytes;
+      const imageBytes = Number(sizes.readBigUInt64LE(0));
+      this.#databases.set(name, { at: pagesAt, pageCount: Math.floor(imageBytes / pageBytes) });
+      return pagesAt + imageBytes + Number(sizes.readBigUInt64LE(wordBytes));
+    }
+  }
+
+  /** `length` bytes of the content, which is shorter than a block. */
+  async #content(at: number, length: number): Promise<Buffer | undefined> {
+    const number = Math.floor(at / frameBlockBytes);
+    const from = at % frameBlockBytes;
+    const first = await this.#block(number);
+    const part = first?.subarray(from, from + length);
+    if (part === undefined || part.length === length) return part;
+    const rest = (await this.#block(number + 1))?.subarray(0, length - part.length);
+    const all = rest && Buffer.concat([part, rest]);
+    return all?.length === length ? all : undefined;
+  }
+
+  async #block(number: number): Promise<Buffer | undefined> {
+    if (this.#last?.number === number) return this.#last.content;
+    const at = await this.#placeOf(number);
+    const word = at === undefined ? 0 : await this.#lengthWord(at);
+    if (at === undefined || word === 0) return undefined;
+    const bytes = Buffer.allocUnsafe(blockLength(word));
+    try {
+      if ((await this.#file.read(bytes, at + 4)) < bytes.length) return undefined;
+      const content = decodeBlock(word, bytes);
+      this.#last = { number, content };
+      return content;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Where a block begins. Each block tells where the next one begins. */
+  async #placeOf(number: number): Promise<number | undefined> {
+    while (this.#blocks.length <= number) {
+      const last = this.#blocks.at(-1) ?? frameHeaderBytes;
+      const word = await this.#lengthWord(last);
+      if (word === 0) return undefined;
+      this.#blocks.push(last + 4 + blockLength(word));
+    }
+    return this.#blocks[number];
+  }
+
+  /** 0: here is no block. */
+  async #lengthWord(at: number): Promise<number> {
+    const bytes = Buffer.alloc(4);
+    const read = await this.#file.read(bytes, at).catch(() => 0);
+    const word = read < 4 ? 0 : bytes.readUInt32LE(0);
+    return blockLength(word) > frameBlockBytes ? 0 : word;
+  }
+}
+
+const ownStyle = {
+  sizeBytes: frameHeaderBytes,
+  maxBlockBytes: frameBlockBytes,
+  linkedBlocks: false,
+  blockChecksums: false,
+};

@@ -1,0 +1,75 @@
+import { pageBytes } from '../../protocol/commands.ts';
+import type { PagesInLog } from '../../protocol/part-in-log.ts';
+import { inLog, LogReader, type LogReading, type LogRuns, logChecksum } from './log-runs.ts';
+import type { SpillFile } from './spilled-pages.ts';
+
+/** How the main thread reads the log. */
+export interface LogAccess extends LogReading {
+  /** Opens a file at once: it may be removed soon. Returns its descriptor. */
+  readonly open: (path: string) => number;
+  readonly close: (descriptor: number) => void;
+  /** Like `read`, while this thread does other things. */
+  readonly readLater: (descriptor: number, target: Uint8Array, offset: number) => Promise<number>;
+  /** A page is damaged. The server has to end, and the next start has to check the whole log. */
+  readonly failed: (cause: unknown) => void;
+}
+
+/** The pages of one transaction in the log, as a spill file to which nobody writes. */
+export class LogFile implements SpillFile {
+  readonly descriptor = inLog;
+  readonly #runs: LogRuns;
+  readonly #access: LogAccess;
+  readonly #reader: LogReader;
+  readonly #opened = new Map<string, number>();
+
+  constructor(runs: LogRuns, access: LogAccess) {
+    this.#runs = runs;
+    this.#access = access;
+    this.#reader = new LogReader(access, runs.memory);
+  }
+
+  /** Adds `count` pages. Returns the block of the first. */
+  add({ batchAt, batchBytes, pagesAt, segment }: PagesInLog, count: number): number {
+    const descriptor = this.#opened.get(segment.path) ?? this.#access.open(segment.path);
+    this.#opened.set(segment.path, descriptor);
+    return this.#runs.add({ descriptor, batchAt, batchBytes, pagesAt, count });
+  }
+
+  /** `read` checks the pages itself. */
+  readonly checksum = (): number => logChecksum;
+
+  failed(cause: unknown): void {
+    this.#access.failed(cause);
+  }
+
+  read(target: Uint8Array, offset: number): void {
+    for (let at = 0; at < target.length; at += pageBytes) {
+      const page = this.#reader.page((offset + at) / pageBytes);
+      if (page === undefined) throw new Error('the log is damaged');
+      target.set(page, at);
+    }
+  }
+
+  async readLater(target: Uint8Array, offset: number): Promise<void> {
+    for (let at = 0; at < target.length; at += pageBytes) {
+      const block = (offset + at) / pageBytes;
+      await this.#reader.prepare(block, this.#access.readLater);
+      this.read(target.subarray(at, at + pageBytes), offset + at);
+    }
+  }
+
+  write(): boolean {
+    return false;
+  }
+
+  async writeLater(): Promise<boolean> {
+    return false;
+  }
+
+  truncate(): void {}
+
+  close(): void {
+    for (const descriptor of this.#opened.values()) this.#access.close(descriptor);
+    this.#opened.clear();
+  }
+}

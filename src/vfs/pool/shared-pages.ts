@@ -1,0 +1,169 @@
+import { pageBytes } from '../../protocol/commands.ts';
+import { fileWord, LostPageError, newFileWords } from '../backing/filed-pages.ts';
+import { inLog, LogReader, type LogReading, logChecksum } from '../backing/log-runs.ts';
+import { isSpilled, spilledBlockOf, spillFileOf } from '../backing/spill-place.ts';
+import type { NodeBlocks } from '../versions/page-map.ts';
+import { placeOf, Slab, type SlabChange, slabOf } from './frames.ts';
+import { groupOf, indexIn, type SharedGroup, SlotGroup } from './slot-table.ts';
+
+/** What another thread has to learn of the main thread's pages before it reads a version. */
+export interface PageChanges {
+  readonly slabs: readonly SlabChange[];
+  /** New groups of slots. */
+  readonly groups: readonly SharedGroup[];
+  /** Memory of new blocks of nodes. */
+  readonly nodes: readonly SharedArrayBuffer[];
+  /** Memory for pages that the thread writes. */
+  readonly spares: readonly SharedArrayBuffer[];
+  /** The word of this thread in `Eviction.readers`. */
+  readonly reader: Int32Array;
+  /** See `fileWord`. */
+  readonly file: Int32Array;
+  /** See `LogRuns.memory`. */
+  readonly log: readonly SharedArrayBuffer[];
+  /** The descriptor of a file for pages that the thread writes. Undefined: they stay in memory. */
+  readonly spill: number | undefined;
+}
+
+/** How a thread reads the page file. */
+export interface PageReading extends LogReading {
+  /** Tells the main thread that this thread cannot read the page of a slot: see `PageMemory.tryAgain`. */
+  readonly ask: (slot: number) => void;
+}
+
+/**
+ * The pages of the main thread, as an SQL thread reads them. Pages that are not in memory come from the page file, and do not come into
+ * memory: so a statement that reads a whole database drives nobody else's pages out.
+ */
+export class SharedPages {
+  readonly #reading: PageReading;
+  readonly #slabs: (Slab | undefined)[] = [];
+  readonly #groups: SlotGroup[] = [];
+  readonly #nodes: Int32Array[] = [];
+  readonly #run = new FileRun();
+  readonly #log: LogReader;
+  #reader: Int32Array = new Int32Array(1);
+  #file = newFileWords();
+
+  constructor(reading: PageReading) {
+    this.#reading = reading;
+    this.#log = new LogReader(reading);
+  }
+
+  get nodes(): NodeBlocks {
+    return this.#nodes;
+  }
+
+  follow({ file, groups, log, nodes, reader, slabs }: PageChanges): void {
+    this.#log.memory = log;
+    this.#reader = reader;
+    this.#file = file;
+    for (const { index, slab } of slabs) {
+      while (this.#slabs.length <= index) this.#slabs.push(undefined);
+      this.#slabs[index] = slab && new Slab(slab);
+    }
+    for (const group of groups) this.#groups.push(new SlotGroup(group));
+    for (const memory of nodes) this.#nodes.push(new Int32Array(memory));
+  }
+
+  /** The 4096 bytes of a slot. When you ask for another page, they may change. @throws LostPageError */
+  page(slot: number): Uint8Array {
+    const group = this.#groups[groupOf(slot)];
+    if (group === undefined) throw new RangeError(`there is no slot ${slot}`);
+    const at = indexIn(slot);
+    for (;;) {
+      const frame = Atomics.load(group.frames, at);
+      const slab = frame === 0 ? undefined : this.#slabs[slabOf(frame)];
+      if (slab !== undefined) {
+        Atomics.store(this.#reader, 0, frame);
+        // The frame may have another page by now, or another slab may have its number: one that this thread does not know.
+        const isSame = Atomics.load(group.frames, at) === frame;
+        if (isSame && slab.slots[placeOf(frame)] === slot) return slab.page(placeOf(frame));
+      }
+      const page = this.#fromFile(group, slot);
+      if (page !== undefined) return page;
+    }
+  }
+
+  /** Undefined: look again. */
+  #fromFile(group: SlotGroup, slot: number): Uint8Array | undefined {
+    const file = this.#file;
+    const [block, checksum] = placeIn(group, slot);
+    if (block === -1) throw new LostPageError();
+    const answers = Atomics.load(file, fileWord.answers);
+    if (block !== 0) {
+      const page = this.#read(file, block, checksum) ?? this.#read(file, block, checksum);
+      if (page !== undefined) return page;
+    }
+    // The page may have moved to another block meanwhile, or into memory.
+    const [blockNow, checksumNow] = placeIn(group, slot);
+    if (block !== blockNow || checksum !== checksumNow) return undefined;
+    if (Atomics.load(file, fileWord.lost) === 1) throw new LostPageError();
+    this.#reading.ask(slot);
+    Atomics.wait(file, fileWord.answers, answers);
+    return undefined;
+  }
+
+  /** Undefined: the block has other content, at least when it was read. The next call reads it again. */
+  #read(file: Int32Array, place: number, checksum: number): Uint8Array | undefined {
+    const { checksum: checksumOf, read } = this.#reading;
+    const isAway = isSpilled(place);
+    const word = isAway ? fileWord.spills + spillFileOf(place) : fileWord.descriptor;
+    const block = isAway ? spilledBlockOf(place) : place;
+    // The pages that were read before may be those of another file.
+    if (isAway) this.#run.forget();
+    try {
+      const descriptor = Atomics.load(file, word);
+      if (descriptor === inLog) {
+        return checksum === logChecksum ? this.#log.page(block) : undefined;
+      }
+      const page = this.#run.page(block, (target, offset) => read(descriptor, target, offset));
+      if (page !== undefined && checksumOf(page) === checksum) return page;
+    } catch {}
+    this.#run.forget();
+    return undefined;
+  }
+}
+
+/** Where the page of a slot is on the disk. The main thread may change it meanwhile. */
+function placeIn(group: SlotGroup, slot: number): readonly [block: number, checksum: number] {
+  const index = indexIn(slot);
+  const places = group.placesOf(index);
+  return [Atomics.load(places, 2 * index) | 0, Atomics.load(places, 2 * index + 1)];
+}
+
+/** Pages that are read at once: 128 KiB. */
+const longestRun = 32;
+
+/**
+ * The last pages that a thread has read from the page file. Who needs a page behind the last one probably needs those that follow, too. The
+ * operating system does not see this, because all threads read from one open file.
+ */
+class FileRun {
+  readonly #pages = Buffer.alloc(longestRun * pageBytes);
+  #first = 0;
+  #count = 0;
+  #last = 0;
+
+  /** The content of a block, as it was when it was read. Undefined: it lies behind the end of the file. */
+  page(
+    block: number,
+    read: (target: Uint8Array, offset: number) => number,
+  ): Uint8Array | undefined {
+    if (block < this.#first || block >= this.#first + this.#count) {
+      const count = block === this.#last + 1 ? longestRun : 1;
+      const target = this.#pages.subarray(0, count * pageBytes);
+      this.#first = block;
+      this.#count = 0;
+      this.#count = Math.floor(read(target, block * pageBytes) / pageBytes);
+    }
+    this.#last = block;
+    const at = (block - this.#first) * pageBytes;
+    return this.#count === 0 ? undefined : this.#pages.subarray(at, at + pageBytes);
+  }
+
+  /** Call it when another file may be open, or pages of the file may have changed. */
+  forget(): void {
+    this.#count = 0;
+  }
+}

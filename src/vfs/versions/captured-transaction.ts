@@ -1,0 +1,65 @@
+import type {
+  CapturedPage,
+  PagedDatabase,
+  PagesOfPart,
+  SpeculativeTransaction,
+} from '../files/paged-database.ts';
+import { claimedPageCount } from '../page-one.ts';
+import type { PageMemory } from '../pool/page-memory.ts';
+
+/** A transaction whose pages lie in the memory of a page store. It makes no copy of them. */
+export class CapturedTransaction implements SpeculativeTransaction {
+  readonly database: PagedDatabase;
+  readonly version: number;
+  readonly pageCount: number;
+  readonly shrinks: boolean;
+  /** The numbers of the changed pages. */
+  readonly numbers: readonly number[];
+  /** Their slots. */
+  readonly slots: readonly number[];
+  readonly #memory: PageMemory;
+
+  constructor(
+    database: PagedDatabase,
+    before: { readonly pageCount: number },
+    version: { readonly number: number; readonly pageCount: number },
+    { numbers, slots }: Pick<CapturedTransaction, 'numbers' | 'slots'>,
+  ) {
+    this.database = database;
+    this.version = version.number;
+    this.pageCount = version.pageCount;
+    this.shrinks = version.pageCount < before.pageCount;
+    this.numbers = numbers;
+    this.slots = slots;
+    this.#memory = database.store.memory;
+  }
+
+  get changedPages(): number {
+    return this.numbers.length;
+  }
+
+  get deletes(): boolean {
+    const [slot] = this.slots;
+    if (slot === undefined || this.numbers.length !== 1 || this.numbers[0] !== 1) return false;
+    return claimedPageCount(this.#memory.page(slot)) === 0;
+  }
+
+  get pages(): readonly CapturedPage[] {
+    return this.numbers.map((number, at) => ({
+      number,
+      content: this.#memory.page(this.slots[at] ?? 0),
+    }));
+  }
+
+  runsFrom(from: number, count: number, buffer: () => SharedArrayBuffer): PagesOfPart {
+    const numbers = this.numbers.slice(from, from + count);
+    const slots = this.slots.slice(from, from + count);
+    if (!slots.some((slot) => this.#memory.isSpilled(slot))) {
+      return { numbers, runs: this.#memory.runsOf(slots) };
+    }
+    const memory = buffer();
+    const runs = [{ memory, start: 0, count: slots.length }];
+    const copied = this.#memory.copyTo(new Uint8Array(memory), slots);
+    return { numbers, runs: copied === undefined ? runs : copied.then(() => runs) };
+  }
+}

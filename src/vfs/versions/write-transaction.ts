@@ -1,0 +1,123 @@
+import { assert } from '../../base/assert.ts';
+import { pageBytes } from '../../protocol/commands.ts';
+import type {
+  PagedDatabase,
+  SpeculativeTransaction,
+  WriteRefusal,
+} from '../files/paged-database.ts';
+import { freezeCounters, stampWalFormat } from '../page-one.ts';
+import { type PageRoom, refusalOfChange, refusalOfGrowth } from '../page-store.ts';
+import type { PageMemory } from '../pool/page-memory.ts';
+import type { Version } from './version.ts';
+
+/** The pages that the transaction with the write lock has changed. At its end they become the head, or are discarded. */
+export class WriteTransaction {
+  /** The head of the database when the transaction began. */
+  readonly base: Version;
+  /** The leadership was lost during the transaction. It can only end, and its pages are discarded. */
+  doomed = false;
+  /** SQLite's pager has finished the commit. */
+  complete = false;
+  /** The transaction has executed `PRAGMA delete_database`. */
+  deletion = false;
+  /** The size of the database in this transaction, in pages. */
+  pageCount: number;
+  /** Why the last page was refused. */
+  refusal: WriteRefusal | undefined;
+  readonly #room: PageRoom;
+  readonly #database: PagedDatabase;
+  readonly #memory: PageMemory;
+  /** Slots by the number of the page. */
+  #slots = new Map<number, number>();
+
+  constructor(database: PagedDatabase, base: Version) {
+    this.#database = database;
+    this.#memory = database.store.memory;
+    this.base = base;
+    this.pageCount = base.pageCount;
+    this.#room = database.room;
+  }
+
+  /** The number of pages that the transaction has written. */
+  get changedPages(): number {
+    return this.#slots.size;
+  }
+
+  /** The content that this transaction has written to a page; undefined when it has not. */
+  page(number: number): Uint8Array | undefined {
+    const slot = this.#slots.get(number);
+    return slot === undefined ? undefined : this.#memory.page(slot);
+  }
+
+  /** Copies a page from `source` at `pointer`. Returns false when that would exceed a limit: see `refusal`. */
+  write(number: number, source: Uint8Array, pointer: number): boolean {
+    let slot = this.#slots.get(number);
+    if (slot === undefined) {
+      this.refusal = this.#refusalOf(number);
+      if (this.refusal === undefined && !this.#memory.hasRoomForPage()) {
+        this.refusal = 'temporaryDiskFull';
+      }
+      if (this.refusal !== undefined) return false;
+      slot = this.#memory.take();
+      this.#slots.set(number, slot);
+    }
+    const page = this.#memory.renewed(slot);
+    page.set(source.subarray(pointer, pointer + pageBytes));
+    if (number === 1) stampWalFormat(page);
+    if (number > this.pageCount) this.pageCount = number;
+    return true;
+  }
+
+  /** Sets the size of the database. */
+  truncate(pageCount: number): void {
+    this.pageCount = pageCount;
+    for (const number of this.#slots.keys()) {
+      if (number > pageCount) this.#discard(number);
+    }
+  }
+
+  /**
+   * Ends the transaction. After a commit that changed something, its pages become the head, and the result is the speculative
+   * transaction. Otherwise the result is undefined, and the pages are freed.
+   */
+  end(): SpeculativeTransaction | undefined {
+    const publishes = this.complete && !this.doomed;
+    if (publishes && this.#slots.size > 0) return this.#publish();
+    if (publishes && this.deletion) return this.#database.publishDeletion();
+    for (const number of this.#slots.keys()) this.#discard(number);
+    return undefined;
+  }
+
+  #refusalOf(newPage: number): WriteRefusal | undefined {
+    const { limits } = this.#database.store;
+    return (
+      refusalOfChange(limits, this.#room, this.#slots.size) ??
+      refusalOfGrowth(limits, this.#room, this.base.pageCount, newPage)
+    );
+  }
+
+  #publish(): SpeculativeTransaction {
+    const slotOne = this.#slots.get(1);
+    assert(slotOne !== undefined, 'a rollback-mode transaction writes page 1');
+    this.#memory.gather([slotOne]);
+    const pageOne = this.#memory.page(slotOne);
+    const before = this.#database.page(1, this.base);
+    if (before !== undefined) {
+      freezeCounters(pageOne, before);
+      const resized = this.pageCount !== this.base.pageCount;
+      if (this.#slots.size > 1 && !resized && Buffer.compare(pageOne, before) === 0) {
+        this.#discard(1);
+      }
+    }
+    const slots = this.#slots;
+    this.#slots = new Map();
+    return this.#database.publish(slots, this.pageCount);
+  }
+
+  #discard(number: number): void {
+    const slot = this.#slots.get(number);
+    if (slot === undefined) return;
+    this.#slots.delete(number);
+    this.#memory.give(slot);
+  }
+}
