@@ -68,7 +68,9 @@ function ceiling(): Contestant {
       const server = await startServer({ command, args, port, ready: 'ready' });
       const { address } = server;
       return {
-        ...{ addresses: [address], commands: [], servers: [server] },
+        addresses: [address],
+        commands: [],
+        servers: [server],
         leader: async () => address,
         stop: async () => void (await server.stop()),
       };

@@ -64,7 +64,9 @@ export async function startTogether(
   const servers = await Promise.all(commands.map(startServer));
   const addresses = servers.map(({ address }) => address);
   return {
-    ...{ addresses, commands, servers },
+    addresses,
+    commands,
+    servers,
     leader: async () =>
       execFileSync(load, ['leader', addresses.join()], { encoding: 'utf8' }).trim(),
     stop: async () => void (await Promise.all(servers.map((one) => one.stop()))),

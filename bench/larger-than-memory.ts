@@ -87,7 +87,9 @@ async function start(name: string, memory: string): Promise<Contestant> {
   const port = isFilled && Number(/:(\d+)$/m.exec(readFileSync(info, 'utf8'))?.[1]);
   const server = await startDaemon({ directory, flags, ...(port && { port }) });
   const database = await connect({
-    ...{ servers: [server.address], database: 'data', connections: 2 },
+    servers: [server.address],
+    database: 'data',
+    connections: 2,
     timeoutMs: Number.POSITIVE_INFINITY,
   });
   if (!isFilled) await fill(database);

@@ -65,10 +65,19 @@ async function run(
   const at = (percent: number) => sorted[Math.floor((sorted.length * percent) / 100)] ?? 0;
   const [p50Us, p99Us, maxUs] = [at(50), at(99), sorted.at(-1) ?? 0];
   return {
-    ...{ seconds, operations: sorted.length, writes: workload === 'insert' ? sorted.length : 0 },
-    ...{ p50Us, p99Us, maxUs, p99WaitUs: p99Us, longestWaitUs: maxUs },
-    ...{ fewest: Math.min(...counts), most: Math.max(...counts) },
-    ...{ errors: {}, inSecond: [], clientCpuUs: system + user },
+    seconds,
+    operations: sorted.length,
+    writes: workload === 'insert' ? sorted.length : 0,
+    p50Us,
+    p99Us,
+    maxUs,
+    p99WaitUs: p99Us,
+    longestWaitUs: maxUs,
+    fewest: Math.min(...counts),
+    most: Math.max(...counts),
+    errors: {},
+    inSecond: [],
+    clientCpuUs: system + user,
   };
 }
 

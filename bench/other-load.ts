@@ -33,7 +33,9 @@ function pause(ms: number): Promise<void> {
 
 async function run(load: OtherLoad, port: string, rowCount: number): Promise<void> {
   const database = await connect({
-    ...{ servers: [`127.0.0.1:${port}`], database: 'data', connections: 1 },
+    servers: [`127.0.0.1:${port}`],
+    database: 'data',
+    connections: 1,
     timeoutMs: Number.POSITIVE_INFINITY,
   });
   for (;;) await otherLoads[load](database, rowCount);

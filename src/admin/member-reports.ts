@@ -7,7 +7,7 @@ import { Cluster, describeServer, isUnknownRequest, reportOf } from './cluster.t
 /** How long the other servers may take to answer. */
 const TIMEOUT_MS = 2000;
 
-/** What the members have answered. `OverviewParts` explains the fields. */
+/** What the members have answered. `OverviewDependencies` explains the fields. */
 export interface MemberAnswers {
   readonly reports: ReadonlyMap<bigint, Report | null>;
   readonly empty: ReadonlySet<bigint>;

@@ -1,16 +1,16 @@
 import type { Index, Instant } from '../base/ids.ts';
-import type { DigestUploadParts } from './digest-upload.ts';
+import type { DigestUploadDependencies } from './digest-upload.ts';
 import { removeExpired } from './expiry.ts';
 import type { CollectorPace } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
 import { numberOf } from './names.ts';
 import { RepeatedWork } from './repeated-work.ts';
+import { TenurePlanner } from './tenure-plan.ts';
 import type { TimelineCause } from './timeline.ts';
-import { TurnPlanner } from './turn-plan.ts';
-import { type Applicant, type LeaseParts, renewalMs, WriterLease } from './writer-lease.ts';
-import { WritingTurn } from './writing-turn.ts';
+import { type Applicant, type LeaseDependencies, renewalMs, WriterLease } from './writer-lease.ts';
+import { WritingTenure } from './writing-tenure.ts';
 
-export interface ArchiveWriterParts extends LeaseParts, DigestUploadParts {
+export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUploadDependencies {
   readonly source: LogSource;
   /**
    * Asks the leader for its newest entry: everything that was acknowledged before the question has at most this index. Rejects when
@@ -61,12 +61,12 @@ const twinProblem =
 
 /**
  * Keeps the archive of a cluster up to date. All servers run this, and one of them writes: see writer-lease.ts. Where it writes is in
- * turn-plan.ts, and what it writes in writing-turn.ts.
+ * tenure-plan.ts, and what it writes in writing-tenure.ts.
  */
 export class ArchiveWriter {
-  readonly #parts: ArchiveWriterParts;
+  readonly #deps: ArchiveWriterDependencies;
   readonly #lease: WriterLease;
-  readonly #planner: TurnPlanner;
+  readonly #planner: TenurePlanner;
   readonly #pace: CollectorPace;
   readonly #renewing: RepeatedWork;
   readonly #collecting: RepeatedWork;
@@ -75,14 +75,14 @@ export class ArchiveWriter {
   /** The time of day at the instant 0, by the clock that the machine had at the start. */
   readonly #firstOffsetMs: number;
   /** Undefined: another server writes, or this one has not found the end of the archive yet. */
-  #current: { readonly turn: WritingTurn; readonly tenure: number } | undefined;
+  #current: { readonly tenure: WritingTenure; readonly leaseNumber: number } | undefined;
 
   /** Works until `stop`. */
-  constructor(parts: ArchiveWriterParts) {
-    const { clock, intervalMs, keepMs, wallClockMs } = parts;
-    this.#parts = parts;
-    this.#lease = new WriterLease(parts);
-    this.#planner = new TurnPlanner(parts);
+  constructor(deps: ArchiveWriterDependencies) {
+    const { clock, intervalMs, keepMs, wallClockMs } = deps;
+    this.#deps = deps;
+    this.#lease = new WriterLease(deps);
+    this.#planner = new TenurePlanner(deps);
     this.#firstOffsetMs = wallClockMs() - clock.now();
     const waitMs = intervalMs - Math.min(partForStoring * intervalMs, longestStoringMs);
     const pauseMs = Math.min(readingMs, waitMs);
@@ -97,10 +97,10 @@ export class ArchiveWriter {
       this.#storing,
       this.#renewing,
       this.#collecting,
-      repeat(readingMs, async () => this.#turn()?.keepSnapshots()),
-      repeat(readingMs, async () => this.#turn()?.keepDigests()),
-      repeat(readingMs, async () => this.#turn()?.merge()),
-      repeat(Math.max(pauseMs, shortestConfirmMs), async () => this.#turn()?.confirm()),
+      repeat(readingMs, async () => this.#tenure()?.keepSnapshots()),
+      repeat(readingMs, async () => this.#tenure()?.keepDigests()),
+      repeat(readingMs, async () => this.#tenure()?.merge()),
+      repeat(Math.max(pauseMs, shortestConfirmMs), async () => this.#tenure()?.confirm()),
       repeat(formatCheckMs, () => this.#upgrade()),
       repeat(Math.min(expiryCheckMs, keepMs / 10), () => this.#expire()),
     ];
@@ -108,7 +108,7 @@ export class ArchiveWriter {
 
   get progress(): ArchiveProgress {
     const { hasTwin, held, holder, vouchedUntil } = this.#lease;
-    const proof = this.#turn()?.proof ?? this.#lease.proof;
+    const proof = this.#tenure()?.proof ?? this.#lease.proof;
     const failed = this.#works.find(({ problem }) => problem !== undefined);
     return {
       writer: holder?.released === false ? holder.address : undefined,
@@ -116,95 +116,95 @@ export class ArchiveWriter {
       completeAt:
         proof && held && vouchedUntil < proof.completeAt ? vouchedUntil : proof?.completeAt,
       timeline: proof && numberOf(proof.timeline),
-      problem: hasTwin ? twinProblem : (failed ?? this.#turn())?.problem,
+      problem: hasTwin ? twinProblem : (failed ?? this.#tenure())?.problem,
     };
   }
 
   /** Stores the rest of the log, and lets another server write. */
   async stop(): Promise<void> {
     for (const work of this.#works) void work.stop();
-    this.#turn()?.endSnapshots();
+    this.#tenure()?.endSnapshots();
     // Snapshots and digests may take long, and the rest of the log must not wait for them.
     await Promise.all([this.#collecting, this.#storing, this.#renewing].map((work) => work.stop()));
-    await this.#turn()?.confirm();
-    await this.#turn()?.collect(true);
+    await this.#tenure()?.confirm();
+    await this.#tenure()?.collect(true);
     await this.#store();
     await this.#lease.release(await this.#applicant());
   }
 
-  /** The turn of this server. It ends with the lease. */
-  #turn(): WritingTurn | undefined {
-    if (this.#current?.tenure !== this.#lease.tenure) this.#endTurn();
-    return this.#current?.turn;
+  /** The tenure of this server. It ends with the lease. */
+  #tenure(): WritingTenure | undefined {
+    if (this.#current?.leaseNumber !== this.#lease.leaseNumber) this.#endTenure();
+    return this.#current?.tenure;
   }
 
   async #collect(): Promise<void> {
-    if (this.#turn()?.isExhausted) this.#endTurn();
-    if (this.#turn() === undefined) await this.#beginTurn();
-    await this.#turn()?.collect(false);
+    if (this.#tenure()?.isExhausted) this.#endTenure();
+    if (this.#tenure() === undefined) await this.#beginTenure();
+    await this.#tenure()?.collect(false);
     this.#storing.hurry();
   }
 
-  async #beginTurn(): Promise<void> {
-    const { tenure } = this.#lease;
-    if (tenure === undefined) return;
+  async #beginTenure(): Promise<void> {
+    const { leaseNumber } = this.#lease;
+    if (leaseNumber === undefined) return;
     const plan = await this.#planner.plan(this.#lease);
     if (plan === undefined) return;
-    const turn = await WritingTurn.begin(this.#parts, this.#pace, plan);
+    const tenure = await WritingTenure.begin(this.#deps, this.#pace, plan);
     // Another server may have taken the lease meanwhile.
-    if (tenure !== this.#lease.tenure) return;
-    this.#current = { turn, tenure };
+    if (leaseNumber !== this.#lease.leaseNumber) return;
+    this.#current = { tenure, leaseNumber };
     if (plan.start === undefined) return;
     this.#lease.begun = plan.timeline.name;
     this.#renewing.hurry();
     const { cause } = plan.start;
-    if (cause !== 'first') this.#parts.onTimeline(numberOf(plan.timeline.name), cause);
+    if (cause !== 'first') this.#deps.onTimeline(numberOf(plan.timeline.name), cause);
   }
 
   async #store(): Promise<void> {
-    const turn = this.#turn();
-    if (turn === undefined) return;
-    await turn.store();
+    const tenure = this.#tenure();
+    if (tenure === undefined) return;
+    await tenure.store();
     // Each later writer learns from the lease that it must not continue an older timeline.
-    if (turn.isPublished || this.#lease.holder?.begun !== turn.plan.timeline.name) return;
-    await turn.publish();
-    if (turn.isPublished) this.#renewing.hurry();
+    if (tenure.isPublished || this.#lease.holder?.begun !== tenure.plan.timeline.name) return;
+    await tenure.publish();
+    if (tenure.isPublished) this.#renewing.hurry();
   }
 
-  #endTurn(): void {
+  #endTenure(): void {
     const current = this.#current;
     if (current === undefined) return;
-    if (current.tenure === this.#lease.tenure)
-      this.#lease.proof = current.turn.proof ?? this.#lease.proof;
-    current.turn.end();
+    if (current.leaseNumber === this.#lease.leaseNumber)
+      this.#lease.proof = current.tenure.proof ?? this.#lease.proof;
+    current.tenure.end();
     this.#current = undefined;
   }
 
-  /** Ends a turn in format 1 when all members know format 2. */
+  /** Ends a tenure in format 1 when all members know format 2. */
   async #upgrade(): Promise<void> {
-    const turn = this.#turn();
-    if (turn === undefined || turn.plan.chain !== undefined) return;
-    if ((await this.#parts.membersKnowFormat()) && turn === this.#turn()) this.#endTurn();
+    const tenure = this.#tenure();
+    if (tenure === undefined || tenure.plan.chain !== undefined) return;
+    if ((await this.#deps.membersKnowFormat()) && tenure === this.#tenure()) this.#endTenure();
   }
 
   async #expire(): Promise<void> {
-    const { archive, clock, keepMs, wallClockMs } = this.#parts;
-    const turn = this.#turn();
-    if (turn === undefined) return;
+    const { archive, clock, keepMs, wallClockMs } = this.#deps;
+    const tenure = this.#tenure();
+    if (tenure === undefined) return;
     // Where a store ignores conditions, two servers may have begun a timeline at the same time.
-    const isOvertaken = (await archive.newestTimeline()).name > turn.plan.timeline.name;
-    if (isOvertaken && turn === this.#turn()) this.#endTurn();
+    const isOvertaken = (await archive.newestTimeline()).name > tenure.plan.timeline.name;
+    if (isOvertaken && tenure === this.#tenure()) this.#endTenure();
     // A wall clock that jumps ahead must not make everything old.
     const nowMs = Math.min(wallClockMs(), this.#firstOffsetMs + clock.now());
-    await removeExpired(archive, turn.plan.timeline.name, nowMs - keepMs, nowMs);
+    await removeExpired(archive, tenure.plan.timeline.name, nowMs - keepMs, nowMs);
   }
 
   async #applicant(): Promise<Applicant> {
-    const { clock, source } = this.#parts;
+    const { clock, source } = this.#deps;
     const { knownAt, leads, others, role } = await source.read(0 as Index, 0);
     const hasData = role !== undefined && role !== 'spare';
     const canWrite = hasData && clock.now() - knownAt < staleMs;
-    this.#lease.proof = this.#turn()?.proof ?? this.#lease.proof;
+    this.#lease.proof = this.#tenure()?.proof ?? this.#lease.proof;
     return { canWrite, leads, alone: others === 0 };
   }
 }

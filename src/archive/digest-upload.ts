@@ -7,7 +7,7 @@ import type { Timeline } from './timeline.ts';
 const firstPauseMs = 2000;
 const longestPauseMs = 600_000;
 
-export interface DigestUploadParts {
+export interface DigestUploadDependencies {
   /** Reads all databases of this server. Undefined: not now. */
   readonly digestDatabases: () => Promise<ServerDigests | undefined>;
   readonly clock: Clock;
@@ -16,7 +16,7 @@ export interface DigestUploadParts {
 
 /** Brings digests of this server's databases into the archive. A restore compares its result with them. */
 export class DigestUpload {
-  readonly #parts: DigestUploadParts;
+  readonly #deps: DigestUploadDependencies;
   readonly #timeline: Timeline;
   /** Digests that wait until the log in the archive has their entry. */
   #waiting: ServerDigests | undefined;
@@ -24,15 +24,15 @@ export class DigestUpload {
   #pauseMs = firstPauseMs;
   #notBefore: Instant;
 
-  constructor(parts: DigestUploadParts, timeline: Timeline) {
-    this.#parts = parts;
+  constructor(deps: DigestUploadDependencies, timeline: Timeline) {
+    this.#deps = deps;
     this.#timeline = timeline;
-    this.#notBefore = (parts.clock.now() + firstPauseMs) as Instant;
+    this.#notBefore = (deps.clock.now() + firstPauseMs) as Instant;
   }
 
   /** Stores digests if they are due. @param stored the newest entry in the archive */
   async keep(stored: Index): Promise<void> {
-    const { clock, digestDatabases, wallClockMs } = this.#parts;
+    const { clock, digestDatabases, wallClockMs } = this.#deps;
     if (stored > this.#lastIndex && clock.now() >= this.#notBefore) {
       this.#waiting ??= await digestDatabases();
     }

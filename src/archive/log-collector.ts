@@ -7,8 +7,8 @@ import { type Chain, chainAfter } from './chain.ts';
 import { JumpDetector } from './clock-jumps.ts';
 import type { LogSource } from './log-source.ts';
 import type { ClockJump, LogName } from './names.ts';
+import type { TenurePlan } from './tenure-plan.ts';
 import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
-import type { TurnPlan } from './turn-plan.ts';
 
 /** A piece of the log that is ready to be stored. */
 export interface PackedPiece extends LogName {
@@ -55,25 +55,25 @@ export class LogCollector {
   #calledAt = Number.NEGATIVE_INFINITY as Instant;
 
   constructor(
-    parts: {
+    deps: {
       readonly source: LogSource;
       readonly clock: Clock;
       readonly wallClockMs: () => number;
     },
     pace: CollectorPace,
-    start: TurnPlan,
+    start: TenurePlan,
   ) {
     this.#timeline = start.timeline;
-    this.#source = parts.source;
-    this.#clock = parts.clock;
-    this.#wallClockMs = parts.wallClockMs;
+    this.#source = deps.source;
+    this.#clock = deps.clock;
+    this.#wallClockMs = deps.wallClockMs;
     this.#pace = pace;
     this.#next = (start.after.index + 1) as Index;
     this.#chain = start.chain;
     this.#detector = new JumpDetector(
       start.after.timeMs,
       start.lastJump,
-      parts.wallClockMs() - parts.clock.now(),
+      deps.wallClockMs() - deps.clock.now(),
     );
     this.#since = this.#calledAt;
   }

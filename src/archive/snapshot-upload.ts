@@ -5,9 +5,9 @@ import type { Snapshot } from '../raft/types.ts';
 import type { Chain } from './chain.ts';
 import type { PackedPiece } from './log-collector.ts';
 import type { LogSource } from './log-source.ts';
-import type { TurnPlan } from './turn-plan.ts';
+import type { TenurePlan } from './tenure-plan.ts';
 
-export interface SnapshotUploadParts {
+export interface SnapshotUploadDependencies {
   readonly source: LogSource;
   readonly clock: Clock;
   readonly wallClockMs: () => number;
@@ -35,8 +35,8 @@ export class SnapshotUpload {
   isUploading = false;
   /** Why the upload that is under way makes no progress. */
   problem: string | undefined;
-  readonly #parts: SnapshotUploadParts;
-  readonly #plan: TurnPlan;
+  readonly #deps: SnapshotUploadDependencies;
+  readonly #plan: TenurePlan;
   #isOver = false;
   /** The last snapshot in the archive. */
   #last: { readonly index: Index; readonly storedBytes: number };
@@ -51,22 +51,22 @@ export class SnapshotUpload {
   #gapEnd: Index | undefined;
 
   /** This server begins to write. */
-  static async begin(parts: SnapshotUploadParts, plan: TurnPlan): Promise<SnapshotUpload> {
+  static async begin(deps: SnapshotUploadDependencies, plan: TenurePlan): Promise<SnapshotUpload> {
     const newest = (await plan.timeline.snapshots()).at(-1);
-    return new SnapshotUpload(parts, plan, newest);
+    return new SnapshotUpload(deps, plan, newest);
   }
 
   private constructor(
-    parts: SnapshotUploadParts,
-    plan: TurnPlan,
+    deps: SnapshotUploadDependencies,
+    plan: TenurePlan,
     newest: { readonly index: Index; readonly timeMs: number } | undefined,
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#plan = plan;
-    this.#pauseMs = Math.min(longestMs, parts.keepMs * partOfKeep);
+    this.#pauseMs = Math.min(longestMs, deps.keepMs * partOfKeep);
     this.#last = { index: newest?.index ?? (0 as Index), storedBytes: 0 };
     this.#dueMs =
-      Math.min(newest?.timeMs ?? Number.POSITIVE_INFINITY, parts.wallClockMs()) + this.#pauseMs;
+      Math.min(newest?.timeMs ?? Number.POSITIVE_INFINITY, deps.wallClockMs()) + this.#pauseMs;
   }
 
   /** The log in the archive can be used up to its end. */
@@ -82,7 +82,7 @@ export class SnapshotUpload {
 
   /** The log has a gap. Returns the last entry of the snapshot that closes it. The log in the archive must go on behind it. 0: the log of this server is whole. */
   async closeGap(): Promise<Index> {
-    const snapshot = await this.#parts.source.openSnapshot();
+    const snapshot = await this.#deps.source.openSnapshot();
     if (snapshot === undefined) return 0 as Index;
     snapshot.data.release();
     this.#gapEnd = snapshot.meta.index;
@@ -91,7 +91,7 @@ export class SnapshotUpload {
 
   /** Stores a snapshot if one is due. */
   async keep(): Promise<void> {
-    const { clock, source } = this.#parts;
+    const { clock, source } = this.#deps;
     const gapEnd = this.#gapEnd;
     if (gapEnd === undefined) {
       if (!this.#isDue() || clock.now() < this.#notBefore) return;
@@ -130,11 +130,11 @@ export class SnapshotUpload {
 
   #isDue(): boolean {
     const enoughBytes = Math.max(smallestLogBytes, largestRatio * this.#last.storedBytes);
-    return this.#logBytes >= enoughBytes || this.#parts.wallClockMs() >= this.#dueMs;
+    return this.#logBytes >= enoughBytes || this.#deps.wallClockMs() >= this.#dueMs;
   }
 
   async #store({ data, meta }: Snapshot): Promise<void> {
-    const { wallClockMs } = this.#parts;
+    const { wallClockMs } = this.#deps;
     const timeMs = (await this.#timeAt(meta.index)) ?? wallClockMs();
     const before = this.#logBytes;
     const at = { index: meta.index, timeMs, chain: await this.#chainAt(meta.index) };
@@ -170,15 +170,15 @@ export class SnapshotUpload {
         if (attempt >= uploadAttempts) throw error;
         this.problem = (error as Error).message;
       }
-      await new Promise<void>((resolve) => void this.#parts.clock.after(uploadPauseMs, resolve));
+      await new Promise<void>((resolve) => void this.#deps.clock.after(uploadPauseMs, resolve));
     }
-    throw new Error('another turn has begun');
+    throw new Error('another tenure has begun');
   }
 
   /** The time of the newest transaction up to an entry. Undefined: the log of this server does not tell. */
   async #timeAt(index: Index): Promise<number | undefined> {
     for (let at = index; at > 0 && at > index - entriesForTime; at--) {
-      const [entry] = (await this.#parts.source.read(at as Index, 0)).entries ?? [];
+      const [entry] = (await this.#deps.source.read(at as Index, 0)).entries ?? [];
       if (entry === undefined) return undefined;
       const timeMs = entry.type === 'command' ? timeOf(entry.data) : undefined;
       if (timeMs !== undefined) return timeMs;

@@ -33,7 +33,7 @@ export interface Applicant {
   readonly alone: boolean;
 }
 
-export interface LeaseParts {
+export interface LeaseDependencies {
   readonly archive: Archive;
   /** How the other servers name this one. */
   readonly self: { readonly server: string; readonly address: string };
@@ -54,10 +54,10 @@ export class WriterLease {
   proof: Proof | undefined;
   /** The newest timeline that a writer has begun. The server that writes sets it, too. */
   begun: TimelineName | undefined;
-  readonly #parts: LeaseParts;
+  readonly #deps: LeaseDependencies;
   readonly #run = randomBytes(8).toString('hex');
   #renewal = 0;
-  #tenure = 0;
+  #leaseNumber = 0;
   /** The tag of the object that this server has written. Undefined: another server writes. */
   #ownTag: string | undefined;
   #seen: { readonly tag: string | undefined; readonly at: Instant } | undefined;
@@ -65,8 +65,8 @@ export class WriterLease {
   #confirmedAt = Number.NEGATIVE_INFINITY as Instant;
   #holder: Holder | undefined;
 
-  constructor(parts: LeaseParts) {
-    this.#parts = parts;
+  constructor(deps: LeaseDependencies) {
+    this.#deps = deps;
   }
 
   /** Whether this server writes. */
@@ -75,8 +75,8 @@ export class WriterLease {
   }
 
   /** Stays the same as long as this server holds the lease, and nobody else has touched it. Undefined: it does not hold it. */
-  get tenure(): number | undefined {
-    return this.held ? this.#tenure : undefined;
+  get leaseNumber(): number | undefined {
+    return this.held ? this.#leaseNumber : undefined;
   }
 
   /** Up to this instant the holder may count on the store without hearing from it. */
@@ -92,13 +92,13 @@ export class WriterLease {
   /** Another process with the id of this server has taken the lease from it: a copy of its directory runs elsewhere. */
   get hasTwin(): boolean {
     const holder = this.#holder;
-    const isOther = holder?.server === this.#parts.self.server && holder.run !== this.#run;
-    return isOther && this.#tenure > 0 && !holder.released;
+    const isOther = holder?.server === this.#deps.self.server && holder.run !== this.#run;
+    return isOther && this.#leaseNumber > 0 && !holder.released;
   }
 
   /** Renews the lease, or takes it if it is free. Call it every `renewalMs`. */
   async renew(applicant: Applicant): Promise<void> {
-    const { archive, clock } = this.#parts;
+    const { archive, clock } = this.#deps;
     if (!applicant.canWrite) await this.release(applicant);
     else if (this.held && (await this.#write(applicant, this.#ownTag, false))) return;
     const found = await archive.store.get(writerName(archive.cluster));
@@ -117,7 +117,7 @@ export class WriterLease {
       this.begun = holder?.begun;
     }
     if (!this.#isFree(applicant, clock.now() - this.#seen.at)) return;
-    if (await this.#write(applicant, found?.tag, false)) this.#tenure++;
+    if (await this.#write(applicant, found?.tag, false)) this.#leaseNumber++;
   }
 
   /** Lets another server write. */
@@ -136,7 +136,7 @@ export class WriterLease {
   /** Only wall clocks tell when the writer has renewed the lease. If they differ, the archive seems older than it is. */
   #proofIn(holder: Holder | undefined): Proof | undefined {
     if (holder?.completeMs === undefined) return undefined;
-    const { clock, wallClockMs } = this.#parts;
+    const { clock, wallClockMs } = this.#deps;
     const { ageMs, completeMs, end = { timeline: firstTimeline, index: 0 as Index } } = holder;
     const byWallClock = clock.now() - (wallClockMs() - completeMs);
     const latest = clock.now() - (ageMs ?? 0);
@@ -156,7 +156,7 @@ export class WriterLease {
     if (this.hasTwin) return unchangedMs >= expiryMs;
     if (holder.leads && !leads) return true;
     // The same server has started again.
-    if (holder.server === this.#parts.self.server) return true;
+    if (holder.server === this.#deps.self.server) return true;
     return unchangedMs >= (leads ? 2 * expiryMs : expiryMs);
   }
 
@@ -166,7 +166,7 @@ export class WriterLease {
     expected: string | undefined,
     released: boolean,
   ): Promise<boolean> {
-    const { archive, clock, self, wallClockMs } = this.#parts;
+    const { archive, clock, self, wallClockMs } = this.#deps;
     const { proof } = this;
     const ageMs = proof && Math.ceil(clock.now() - proof.completeAt);
     const holder: Holder = {

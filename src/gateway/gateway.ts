@@ -1,6 +1,6 @@
 import { DqliteError } from '../base/errors.ts';
 import { noTrace, type Trace } from '../base/trace.ts';
-import type { StateMachineListener } from '../replica/state-machine-parts.ts';
+import type { StateMachineListener } from '../replica/state-machine-dependencies.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { Identity } from './ports/access.ts';
 import type { Output } from './ports/output.ts';
@@ -10,10 +10,10 @@ import { ClientMemory } from './sessions/client-memory.ts';
 import { EngineInUse } from './sessions/engine-in-use.ts';
 import { RequestTrace } from './sessions/request-trace.ts';
 import type { Session } from './sessions/session.ts';
-import { Shared, type SharedParts } from './sessions/shared.ts';
+import { Shared, type SharedDependencies } from './sessions/shared.ts';
 
 /** What a gateway is made of. */
-export interface GatewayParts extends Omit<SharedParts, 'engine' | 'clientMemory'> {
+export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' | 'clientMemory'> {
   readonly engine: Engine;
   /** Makes a new engine after the present one failed with `cause`. Must not reject: the server needs an engine. */
   readonly replaceEngine: (cause: unknown) => Promise<Engine>;
@@ -33,11 +33,11 @@ export class Gateway implements StateMachineListener {
   readonly #trace: Trace;
   #lastConnection = 0;
 
-  constructor(parts: GatewayParts) {
-    const { clock, limits, onClientMemoryFull } = parts;
+  constructor(deps: GatewayDependencies) {
+    const { clock, limits, onClientMemoryFull } = deps;
     this.shared = new Shared({
-      ...parts,
-      engine: new EngineInUse(parts.engine, parts.replaceEngine, () => {
+      ...deps,
+      engine: new EngineInUse(deps.engine, deps.replaceEngine, () => {
         for (const session of this.#sessions) session.engineLost();
       }),
       clientMemory: new ClientMemory(
@@ -47,8 +47,8 @@ export class Gateway implements StateMachineListener {
         onClientMemoryFull,
       ),
     });
-    this.#trace = parts.trace ?? noTrace;
-    parts.machine.listen(this);
+    this.#trace = deps.trace ?? noTrace;
+    deps.machine.listen(this);
   }
 
   get sessionCount(): number {

@@ -32,7 +32,7 @@ import type {
 } from './types.ts';
 
 /** Everything that a driver needs from outside. */
-export interface DriverParts {
+export interface DriverDependencies {
   readonly options: RaftOptions;
   readonly store: RaftStore;
   readonly transport: Transport;
@@ -56,7 +56,7 @@ export interface DriverParts {
    * Resolves when the machine has applied most of what it was given. A start waits for it before it reads more of a long log. Absent: the machine
    * applies at once.
    */
-  readonly machineHasRoom?: (() => Promise<void>) | undefined;
+  readonly machineHasCapacity?: (() => Promise<void>) | undefined;
   /** Called when the disk has failed. The process must end, because later writes to this disk cannot be trusted. */
   readonly fatal: (error: unknown) => void;
   /** Called with the newest committed entry when the machine has got it. */
@@ -74,7 +74,7 @@ const IGNORED_INTERVAL_MS = 10_000;
  * thread and in a worker.
  */
 export class Driver implements TransportEvents {
-  readonly #parts: DriverParts;
+  readonly #deps: DriverDependencies;
   #raft: Raft | undefined;
   readonly #inbox: Event[] = [];
   #stepping = false;
@@ -92,13 +92,13 @@ export class Driver implements TransportEvents {
   #appliedBytes = 0;
   #loggedIgnoredAt = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: DriverParts) {
-    this.#parts = parts;
+  constructor(deps: DriverDependencies) {
+    this.#deps = deps;
   }
 
   /** Loads the log and the newest snapshot from the disk, and then takes part in the cluster. */
   async start(): Promise<void> {
-    const { clock, machine, options, random, store } = this.#parts;
+    const { clock, machine, options, random, store } = this.#deps;
     const loaded = await loadInto(machine, store);
     if (this.#stopped) return;
     this.#raft = new Raft(options, { now: clock.now(), ...loaded }, random);
@@ -112,7 +112,7 @@ export class Driver implements TransportEvents {
   stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    this.#parts.store.space?.giveUp();
+    this.#deps.store.space?.giveUp();
     if (this.#writesUnderWay === 0) return Promise.resolve();
     return new Promise((resolve) => {
       this.#idle = resolve;
@@ -176,9 +176,9 @@ export class Driver implements TransportEvents {
 
   /** Committed entries, for readers outside of Raft: see `committedFrom`. Undefined until `start` has loaded the log. */
   async committed(from: Index, maxBytes: number): Promise<CommittedPart | undefined> {
-    const part = this.#raft?.committed(from, maxBytes, this.#parts.clock.now());
+    const part = this.#raft?.committed(from, maxBytes, this.#deps.clock.now());
     if (part?.onDisk !== true) return part;
-    const read = await this.#parts.store.readEntries(from, maxBytes);
+    const read = await this.#deps.store.readEntries(from, maxBytes);
     const entries = firstOf(read, 0, read.length, maxBytes);
     const committed = entries.filter(({ index }) => index <= part.commitIndex);
     return { ...part, entries: committed.length > 0 ? committed : undefined };
@@ -187,7 +187,7 @@ export class Driver implements TransportEvents {
   /** Opens the newest snapshot on the disk. The caller releases it. Undefined: there is none. */
   async openSnapshot(): Promise<Snapshot | undefined> {
     const meta = this.#raft?.snapshot;
-    return meta && { meta, data: await this.#parts.store.openSnapshot(meta) };
+    return meta && { meta, data: await this.#deps.store.openSnapshot(meta) };
   }
 
   /** The state of this server in the cluster; undefined until `start` has loaded the log. */
@@ -196,7 +196,7 @@ export class Driver implements TransportEvents {
   }
 
   #lacksSpace(): boolean {
-    return this.#parts.store.space?.lacking === true;
+    return this.#deps.store.space?.lacking === true;
   }
 
   #spaceChanged(): void {
@@ -215,8 +215,8 @@ export class Driver implements TransportEvents {
     this.#stepping = true;
     let next = this.#inbox.shift();
     while (next !== undefined && !this.#stopped) {
-      const effects = raft.step(next, this.#parts.clock.now());
-      this.#parts.onStep?.(next, effects);
+      const effects = raft.step(next, this.#deps.clock.now());
+      this.#deps.onStep?.(next, effects);
       this.#carryOut(effects, raft);
       next = this.#inbox.shift();
     }
@@ -226,7 +226,7 @@ export class Driver implements TransportEvents {
 
   /** Answers an event before the start or after the stop. This server is no leader then. */
   #refuse(event: Event): void {
-    const { onSettle } = this.#parts;
+    const { onSettle } = this.#deps;
     switch (event.type) {
       case 'propose':
         for (const { ticket } of event.proposals) {
@@ -248,7 +248,7 @@ export class Driver implements TransportEvents {
 
   /** Carries out the effects in the order that `Effects` promises. */
   #carryOut(effects: Effects, raft: Raft): void {
-    const { machine, onLease, onSettle, transport } = this.#parts;
+    const { machine, onLease, onSettle, transport } = this.#deps;
     const { leaseUntil } = raft;
     if (leaseUntil !== this.#lease) {
       this.#lease = leaseUntil;
@@ -273,7 +273,7 @@ export class Driver implements TransportEvents {
     if (newest !== undefined) {
       for (const { entry } of apply) this.#appliedBytes += entry.data.length;
       machine.apply(apply);
-      this.#parts.onApplied?.(newest.entry);
+      this.#deps.onApplied?.(newest.entry);
     }
     if (!hearsFirst) for (const settlement of effects.settle) onSettle(settlement);
     if (effects.takeSnapshot !== undefined) {
@@ -289,12 +289,12 @@ export class Driver implements TransportEvents {
 
   #changed(transition: Transition): void {
     this.#leads = transition.state === 'leader';
-    this.#parts.onTransition?.(transition);
-    this.#parts.machine.transition(transition);
+    this.#deps.onTransition?.(transition);
+    this.#deps.machine.transition(transition);
   }
 
   #logIgnored({ from, why }: Ignored): void {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     const now = clock.now();
     if (now - this.#loggedIgnoredAt < IGNORED_INTERVAL_MS) return;
     this.#loggedIgnoredAt = now;
@@ -302,7 +302,7 @@ export class Driver implements TransportEvents {
   }
 
   async #persist(write: Persist): Promise<void> {
-    const { fatal, store, transport } = this.#parts;
+    const { fatal, store, transport } = this.#deps;
     this.#writesUnderWay++;
     try {
       await store.persist(write);
@@ -326,10 +326,10 @@ export class Driver implements TransportEvents {
   async #restore(snapshot: Snapshot, persisted: Promise<void> | undefined): Promise<void> {
     this.#restoring++;
     try {
-      await Promise.all([this.#parts.machine.restore(snapshot), persisted]);
+      await Promise.all([this.#deps.machine.restore(snapshot), persisted]);
     } catch (error) {
       this.#stopped = true;
-      this.#parts.fatal(error);
+      this.#deps.fatal(error);
     }
     this.#restoring--;
     snapshot.data.release();
@@ -337,7 +337,7 @@ export class Driver implements TransportEvents {
 
   /** Writes a snapshot of the state machine. If this fails, the log stays long, and Raft asks for a snapshot again later. */
   async #takeSnapshot(meta: SnapshotMeta): Promise<void> {
-    const { logger, machine, store } = this.#parts;
+    const { logger, machine, store } = this.#deps;
     if (this.#restoring > 0) {
       // The state machine is loading a snapshot of the leader, so it has no state to write.
       this.#handle({ type: 'snapshotTaken', meta: undefined });
@@ -357,7 +357,7 @@ export class Driver implements TransportEvents {
   }
 
   async #shipSnapshot({ to, term, meta }: NonNullable<Effects['shipSnapshot']>): Promise<void> {
-    const { logger, store, transport } = this.#parts;
+    const { logger, store, transport } = this.#deps;
     let whole = false;
     try {
       const data = await store.openSnapshot(meta);
@@ -374,9 +374,9 @@ export class Driver implements TransportEvents {
 
   /** If this fails for a follower, Raft gets no entries, and sends a snapshot instead. */
   async #readEntries({ bytes, from, to }: EntriesWanted): Promise<void> {
-    const { fatal, logger, machineHasRoom, options, store } = this.#parts;
+    const { fatal, logger, machineHasCapacity, options, store } = this.#deps;
     const isOwn = to === options.id;
-    if (isOwn) await machineHasRoom?.();
+    if (isOwn) await machineHasCapacity?.();
     let entries: readonly Entry[] = [];
     try {
       entries = await store.readEntries(from, bytes);
@@ -396,7 +396,7 @@ export class Driver implements TransportEvents {
    * sets itself again when it fires.
    */
   #armTimer(raft: Raft): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const deadline = raft.nextDeadline;
     if (this.#stopped || deadline >= this.#timerAt) return;
     this.#timer?.cancel();

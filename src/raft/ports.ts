@@ -120,7 +120,7 @@ export interface StateMachine {
    * Resolves when the entries of the last call have left the memory, as far as they have to: a large transaction goes to the disk while it arrives.
    * Undefined: others can come at once.
    */
-  untilRoom?(): Promise<void> | undefined;
+  untilCapacity?(): Promise<void> | undefined;
   /**
    * Tells the new state of this server in the cluster. When the leadership ends, the outcome of unfinished proposals is
    * unknown.

@@ -158,7 +158,7 @@ export class Progress {
   }
 
   /** Whether the leader may send entries now, or must wait for answers. */
-  hasRoom(options: RaftOptions): boolean {
+  hasCapacity(options: RaftOptions): boolean {
     if (this.state === 'probe') return this.probeEnd === undefined;
     return (
       this.state === 'pipeline' &&

@@ -88,7 +88,7 @@ function sendEntries(core: Core, leader: Leader, server: Server, progress: Progr
     }
     return false;
   }
-  if (!progress.hasRoom(options)) return false;
+  if (!progress.hasCapacity(options)) return false;
   const maxBytes = Math.min(options.maxMessageBytes, options.maxInflightBytes);
   const entries =
     entriesFor(core, progress, options.maxMessageEntries, maxBytes) ??

@@ -81,7 +81,7 @@ export function tracedStore(store: RaftStore, { disk, snapshots }: Trace, clock:
 }
 
 /**
- * Writes the decisions of Raft to the trace. Pass the result as `DriverParts.onStep`. Undefined when this part of the
+ * Writes the decisions of Raft to the trace. Pass the result as `DriverDependencies.onStep`. Undefined when this part of the
  * trace is off.
  */
 export function tracedDecisions({

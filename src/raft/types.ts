@@ -17,7 +17,7 @@ export interface SnapshotMeta {
 export type ChangesSince = (earlier: EntryName | undefined) => AsyncIterable<Uint8Array>;
 
 /** @param changes what to read. Undefined: the whole content */
-export type SharedParts = (
+export type SharedDependencies = (
   changes: { readonly since: EntryName | undefined } | undefined,
 ) => AsyncIterable<Uint8Array | SharedPart>;
 
@@ -36,7 +36,7 @@ export interface SnapshotData {
    * The same content for another thread of this process: most pages are not copied. The thread copies each part before `release`.
    * Absent: use `chunks` and `changesSince`.
    */
-  readonly sharedParts?: SharedParts | undefined;
+  readonly sharedParts?: SharedDependencies | undefined;
   /** Keeps the pages where they are, beyond `release`. Absent: they cannot be read one by one. */
   readonly holdFile?: (() => HeldFile) | undefined;
   /**

@@ -51,7 +51,7 @@ export class CommitDelay {
     }
     const { ms, writers } = this.#limits;
     // Without room the next writer would wait for this commit.
-    if (ms === 0 || replica.waitingWriters() < writers || !replica.hasRoom) return false;
+    if (ms === 0 || replica.waitingWriters() < writers || !replica.hasCapacity) return false;
     replica.onCommitNeeded = this.#onNeeded;
     this.#timer ??= this.#clock.after(ms, this.#release);
     return true;

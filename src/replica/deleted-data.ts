@@ -3,8 +3,8 @@ import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import { FreedPages, fewPages } from './freed-pages.ts';
 
-/** What a `DeletedData` needs. */
-export interface DeletedDataParts {
+/** The dependencies of `DeletedData`. */
+export interface DeletedDataDependencies {
   readonly clock: Clock;
   readonly store: Pick<PageStore, 'dataPages'>;
   /** Called when a new snapshot would free much space. */
@@ -18,13 +18,13 @@ export interface DeletedDataParts {
 export class DeletedData {
   /** Free pages of a database stay on the disk, but after a checkpoint they need no memory. */
   readonly freed: FreedPages;
-  readonly #parts: DeletedDataParts;
+  readonly #deps: DeletedDataDependencies;
   /** The largest number of pages since the last snapshot. */
   #mostPages = 0;
 
-  constructor(parts: DeletedDataParts) {
-    this.#parts = parts;
-    this.freed = new FreedPages(parts.clock, () => parts.onDeleted?.());
+  constructor(deps: DeletedDataDependencies) {
+    this.#deps = deps;
+    this.freed = new FreedPages(deps.clock, () => deps.onDeleted?.());
   }
 
   /** A snapshot has the committed versions of these databases. The newest ones may already be much shorter. */
@@ -35,11 +35,11 @@ export class DeletedData {
   /** Call it when these databases have changed, and no transaction waits for its commit: a snapshot now must have the change. */
   look(changed: Iterable<{ readonly database: Database }>): void {
     this.freed.look(changed);
-    const { dataPages } = this.#parts.store;
+    const { dataPages } = this.#deps.store;
     const deleted = this.#mostPages - dataPages;
     this.#mostPages = Math.max(this.#mostPages, dataPages);
     if (deleted < Math.max(fewPages, dataPages)) return;
     this.#mostPages = dataPages;
-    this.#parts.onDeleted?.();
+    this.#deps.onDeleted?.();
   }
 }

@@ -11,8 +11,8 @@ import type { Version } from '../vfs/versions/version.ts';
 import { type FreedPages, peekAt } from './freed-pages.ts';
 import { restoreSnapshot } from './snapshot-reader.ts';
 
-/** What a `PageFiling` needs. */
-export interface FilingParts {
+/** The dependencies of `PageFiling`. */
+export interface FilingDependencies {
   readonly clock: Clock;
   readonly store: PageStore;
   /** Opens a checkpoint for reading single pages. Undefined: all pages are in memory. */
@@ -41,26 +41,26 @@ const pagesPerTurn = 2048;
  * store tells it after each checkpoint which pages have a new place.
  */
 export class PageFiling {
-  readonly #parts: FilingParts;
+  readonly #deps: FilingDependencies;
   /** The checkpoints are followed one after another. */
   #turn: Promise<void> = Promise.resolve();
   #following = 0;
   #restores = 0;
   readonly #freed: FreedPages;
-  readonly #onRoom: () => void;
+  readonly #onCapacity: () => void;
   #isWaiting = false;
 
-  /** @param onRoom called when writers need not wait for a checkpoint any more */
-  constructor(parts: FilingParts, freed: FreedPages, onRoom: () => void) {
-    this.#parts = parts;
+  /** @param onCapacity called when writers need not wait for a checkpoint any more */
+  constructor(deps: FilingDependencies, freed: FreedPages, onCapacity: () => void) {
+    this.#deps = deps;
     this.#freed = freed;
-    this.#onRoom = onRoom;
-    if (parts.openPageFile !== undefined) parts.store.checkpointedPages = 0;
+    this.#onCapacity = onCapacity;
+    if (deps.openPageFile !== undefined) deps.store.checkpointedPages = 0;
   }
 
   /** Call it when pages have changed: if writers wait for a checkpoint, they will not wait for ever. */
   watch(): void {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#deps;
     if (this.#isWaiting || !store.awaitsCheckpoint) return;
     this.#isWaiting = true;
     clock.after(longestWaitMs, () => {
@@ -73,14 +73,14 @@ export class PageFiling {
 
   /** @param changedPages see `PageStore.checkpointedPages` */
   #letWritersGoOn(changedPages: number): void {
-    const { openPageFile, store } = this.#parts;
+    const { openPageFile, store } = this.#deps;
     if (openPageFile === undefined) return;
     store.checkpointedPages = changedPages;
-    this.#onRoom();
+    this.#onCapacity();
   }
 
   #places(): SnapshotData['places'] {
-    const { openPageFile, store } = this.#parts;
+    const { openPageFile, store } = this.#deps;
     if (openPageFile === undefined) return undefined;
     this.#closeUnneeded();
     const { filed, livePages, mostFrames } = store.memory;
@@ -91,19 +91,19 @@ export class PageFiling {
 
   /** Call it when a snapshot begins, and the result when it has ended. If it could not be written, writers go on, too. */
   snapshotBegins(): () => void {
-    const { repeatedLog } = this.#parts.store;
+    const { repeatedLog } = this.#deps.store;
     const { bytes } = repeatedLog;
     return () => {
       const hadToWait = repeatedLog.isTooLong;
       repeatedLog.stored(bytes);
-      if (hadToWait) this.#onRoom();
+      if (hadToWait) this.#onCapacity();
     };
   }
 
   /** For a snapshot of these versions, which it keeps pinned. */
   forSnapshot(versions: readonly VersionOf[]): Pick<SnapshotData, 'filed' | 'places'> {
     const restores = this.#restores;
-    const { openPageFile, store } = this.#parts;
+    const { openPageFile, store } = this.#deps;
     const { changedPages } = store;
     const places = this.#places();
     // Then no writer waits.
@@ -139,7 +139,7 @@ export class PageFiling {
    * pages are in a checkpoint, they stay there until somebody needs them, and come into memory in the background.
    */
   async restore(data: SnapshotData, open: (name: string) => Database): Promise<Set<Database>> {
-    const { clock, openPageFile, store } = this.#parts;
+    const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
     this.#restores++;
     const held = openPageFile && data.holdFile?.();
@@ -175,22 +175,22 @@ export class PageFiling {
       // Pages that were never written are not in the file.
       database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
       const steps = publishFiled(database, content, filed);
-      while (steps.next().done !== true) await nextTurn(this.#parts.clock);
+      while (steps.next().done !== true) await nextTurn(this.#deps.clock);
       database.commitOldest();
     }
     return databases;
   }
 
   async #readAhead(filed: FiledPages, databases: ReadonlySet<Database>): Promise<void> {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#deps;
     const { memory } = store;
     do {
       await new Promise<void>((resolve) => {
         clock.after(readAheadAfterMs, resolve);
       });
     } while (!store.repeatedLog.isOver && memory.filed === filed);
-    const hasRoom = (): boolean => memory.presentPages < memory.mostFrames * readAheadShare;
-    await filed.readAhead(hasRoom, () => nextTurn(clock));
+    const hasCapacity = (): boolean => memory.presentPages < memory.mostFrames * readAheadShare;
+    await filed.readAhead(hasCapacity, () => nextTurn(clock));
     for (const database of databases) {
       if (database.closed || memory.filed !== filed) return;
       const version = database.committed;
@@ -203,14 +203,14 @@ export class PageFiling {
 
   /** Closes the page file if all pages are in memory, and will be for a while. */
   #closeUnneeded(): void {
-    const { memory } = this.#parts.store;
+    const { memory } = this.#deps.store;
     const { filed, livePages, mostFrames } = memory;
     if (filed === undefined || this.#following > 0 || memory.isReadElsewhere()) return;
     if (livePages < mostFrames * fullShare.close && !filed.hasAbsent) memory.closeFile();
   }
 
   async #follow(versions: readonly VersionOf[], changes: FiledChanges): Promise<void> {
-    const { clock, openPageFile, store } = this.#parts;
+    const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
     const before = memory.filed;
     if (before === undefined && openPageFile === undefined) return changes.release();
@@ -237,7 +237,7 @@ export class PageFiling {
 
   /** SQLite does not read free pages. When most pages of a database are free, they leave the memory. The version must be pinned. */
   async #evictFree({ database, version }: VersionOf): Promise<void> {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#deps;
     if (!this.#freed.areMany(database, version)) return;
     this.#freed.note(database, version);
     for (const pages of freePages((page) => peekAt(database, page, version))) {
@@ -248,7 +248,7 @@ export class PageFiling {
 
   /** Large transactions may have brought more pages than the memory should have. Now they can leave it. */
   async #evictSurplus(): Promise<void> {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#deps;
     const { memory } = store;
     // Each page gets its second chance. Pages that are not in the checkpoint yet stay.
     for (let steps = memory.presentPages / 32; steps > 0 && memory.evictSurplus(); steps--) {

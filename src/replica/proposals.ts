@@ -10,7 +10,7 @@ import type { Outgoing } from './outgoing.ts';
 import type { Replica } from './replica.ts';
 
 /** Where proposals go. */
-export interface ProposalsParts {
+export interface ProposalsDependencies {
   /** False while this server must not propose anything: parts wait. */
   readonly mayPropose: () => boolean;
   readonly propose: (command: Buffer | UnencodedPart, replica: Replica) => Ticket;
@@ -44,7 +44,7 @@ const partsUntilQuiet = 256;
  * databases get their place between them. The transactions of one database keep their order.
  */
 export class Proposals {
-  readonly #parts: ProposalsParts;
+  readonly #deps: ProposalsDependencies;
   readonly #delay: CommitDelay;
   /** Memory for commands. The Raft thread reads a command there without a copy. */
   readonly #commands = new SharedArena();
@@ -68,9 +68,9 @@ export class Proposals {
   readonly #onReady = (): void => this.goOn();
   readonly #onBatch = (): void => this.#proposeGathered();
 
-  constructor(parts: ProposalsParts) {
-    this.#parts = parts;
-    this.#delay = new CommitDelay(parts.clock, parts.commitDelay, () => this.#release());
+  constructor(deps: ProposalsDependencies) {
+    this.#deps = deps;
+    this.#delay = new CommitDelay(deps.clock, deps.commitDelay, () => this.#release());
   }
 
   /** Raft has not committed everything yet. */
@@ -102,7 +102,7 @@ export class Proposals {
   /** Lets the gathered transactions leave with the next batch. */
   #release(): void {
     this.#delay.end();
-    const proposer = this.#parts.proposer();
+    const proposer = this.#deps.proposer();
     if (proposer?.beforeBatch === undefined) this.#proposeGathered();
     else proposer.beforeBatch(this.#onBatch);
   }
@@ -121,9 +121,9 @@ export class Proposals {
    */
   goOn(): void {
     // A handover must find all transactions that have ended before it.
-    if (this.#delay.isRunning && !this.#parts.mayPropose()) this.#release();
+    if (this.#delay.isRunning && !this.#deps.mayPropose()) this.#release();
     if (this.#goesOn) return;
-    while (this.#waiting.size > 0 && this.#parts.mayPropose()) {
+    while (this.#waiting.size > 0 && this.#deps.mayPropose()) {
       const next = this.#next();
       if (next === undefined) return;
       const [replica, queue] = next;
@@ -143,7 +143,7 @@ export class Proposals {
 
   #goOnLater(): void {
     this.#goesOn = true;
-    this.#parts.clock.nextTurn(() => {
+    this.#deps.clock.nextTurn(() => {
       this.#goesOn = false;
       this.goOn();
     });
@@ -205,10 +205,10 @@ export class Proposals {
       this.#sentSinceQuiet++;
       this.#sentSinceSmall++;
     } else this.#sentSinceSmall = 0;
-    const ticket = this.#parts.propose(outgoing.next(this.#allocate), outgoing.replica);
+    const ticket = this.#deps.propose(outgoing.next(this.#allocate), outgoing.replica);
     this.#proposed.push({ ticket, of: outgoing });
     if (outgoing.parts === 1) {
-      for (const by of outgoing.sessions) this.#parts.onProposed(ticket, by);
+      for (const by of outgoing.sessions) this.#deps.onProposed(ticket, by);
     }
     // The disk can read the next part while this one is on its way.
     outgoing.prepare(this.#onReady);

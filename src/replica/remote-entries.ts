@@ -8,8 +8,8 @@ import type { Applied } from '../raft/events.ts';
 import type { MergedChanges } from '../vfs/versions/merged-changes.ts';
 import type { Replica } from './replica.ts';
 
-/** The parts that `RemoteEntries` works with. */
-export interface RemoteEntriesParts {
+/** The dependencies of `RemoteEntries`. */
+export interface RemoteEntriesDependencies {
   /** The database with this name. Creates it if there is none. @param replicated the entry is a whole transaction */
   readonly open: (name: string, replicated: boolean) => Replica;
   readonly trace: TraceLine | undefined;
@@ -20,13 +20,13 @@ export interface RemoteEntriesParts {
  * each other become one version, because nobody can see those between them. Call `finish` before anybody looks.
  */
 export class RemoteEntries {
-  readonly #parts: RemoteEntriesParts;
+  readonly #deps: RemoteEntriesDependencies;
   /** Where the last part of a transaction has gone. */
   #arriving: Replica | undefined;
   #gathered: { readonly replica: Replica; readonly changes: MergedChanges } | undefined;
 
-  constructor(parts: RemoteEntriesParts) {
-    this.#parts = parts;
+  constructor(deps: RemoteEntriesDependencies) {
+    this.#deps = deps;
   }
 
   /**
@@ -41,7 +41,7 @@ export class RemoteEntries {
     const { name, pages } = command;
     const isWhole = command.kind === 'frames';
     if (isWhole && !command.commit) throw new WireError('part of a transaction');
-    const replica = this.#parts.open(name, isWhole);
+    const replica = this.#deps.open(name, isWhole);
     if (isWhole) replica.database.store.repeatedLog.add(entry.data.length);
     if (isWhole && this.#gathered?.replica === replica && this.#gathered.changes.add(pages)) {
       // The pages go into the database with the others.
@@ -53,7 +53,7 @@ export class RemoteEntries {
       else replica.applyPart(command, pages);
       this.#arriving = isWhole ? undefined : replica;
     }
-    this.#parts.trace?.(
+    this.#deps.trace?.(
       `${textOfName(name)}: took entry ${describePlace(entry)}, ${counted(pages.length, 'page')}`,
     );
     if (!isWhole && !command.last) return undefined;
@@ -66,16 +66,16 @@ export class RemoteEntries {
     const part = decodePartHead(head);
     const { last, name, numbers, timeMs } = part;
     this.finish();
-    const replica = this.#parts.open(name, false);
+    const replica = this.#deps.open(name, false);
     replica.applyPart(part, { numbers, pages });
     if (!last) return undefined;
     replica.lastWriteMs = timeMs || replica.lastWriteMs;
     return replica;
   }
 
-  /** See `StateMachine.untilRoom`. */
-  untilRoom(): Promise<void> | undefined {
-    return this.#arriving?.database.untilRoom();
+  /** See `StateMachine.untilCapacity`. */
+  untilCapacity(): Promise<void> | undefined {
+    return this.#arriving?.database.untilCapacity();
   }
 
   /** Applies what was gathered. */

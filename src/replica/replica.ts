@@ -25,8 +25,8 @@ export class Replica {
   changedIndex = 0 as Index;
   /** The time of the last transaction, in milliseconds since 1970. 0: unknown. */
   lastWriteMs = 0;
-  /** Called after a commit when `hasRoom` is true: the next write transaction may start. */
-  onRoom: (() => void) | undefined;
+  /** Called after a commit when `hasCapacity` is true: the next write transaction may start. */
+  onCapacity: (() => void) | undefined;
   /** Called when a session has to wait for the commit of another session's transaction. */
   onCommitNeeded: (() => void) | undefined;
   /** How many sessions wait for the write lock. The gateway sets this. */
@@ -69,7 +69,7 @@ export class Replica {
   }
 
   /** The limits allow another speculative transaction. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return (
       !this.database.store.awaitsCheckpoint &&
       this.#transactions < this.#limits.maxSpeculativeTransactions &&
@@ -157,7 +157,7 @@ export class Replica {
     for (const wait of waits) {
       if (wait.version <= committed) wait.resume();
     }
-    if (this.hasRoom) this.onRoom?.();
+    if (this.hasCapacity) this.onCapacity?.();
   }
 
   /**

@@ -21,7 +21,10 @@ import { RemoteEntries } from './remote-entries.ts';
 import { Replica } from './replica.ts';
 import { SnapshotMarks } from './snapshot-marks.ts';
 import { snapshotOf, unreadableSnapshot } from './snapshot-writer.ts';
-import type { StateMachineListener, StateMachineParts } from './state-machine-parts.ts';
+import type {
+  StateMachineDependencies,
+  StateMachineListener,
+} from './state-machine-dependencies.ts';
 
 /**
  * The replicated databases of this server. It applies the committed entries of the log.
@@ -34,7 +37,7 @@ export class SqlStateMachine implements StateMachine {
    * Called after each entry whose index is a multiple of `fingerprintStep`: the databases are now as they are after this entry on all servers.
    */
   onApplied: ((index: Index) => void) | undefined;
-  readonly #parts: StateMachineParts;
+  readonly #deps: StateMachineDependencies;
   readonly #marks = new SnapshotMarks();
   readonly #filing: PageFiling;
   readonly #deleted: DeletedData;
@@ -53,24 +56,25 @@ export class SqlStateMachine implements StateMachine {
   /** Settles when the last snapshot is restored, or has failed. */
   #restored: Promise<void> = Promise.resolve();
 
-  constructor(parts: StateMachineParts) {
-    this.#parts = parts;
+  constructor(deps: StateMachineDependencies) {
+    this.#deps = deps;
     this.#proposals = new Proposals({
-      ...{ clock: parts.clock, commitDelay: parts.limits.commitDelay },
+      clock: deps.clock,
+      commitDelay: deps.limits.commitDelay,
       mayPropose: () => this.leadingTerm !== undefined && !this.transferring && !this.refusesWrites,
       propose: (command, replica) => this.#propose(command, replica),
       proposer: () => this.#proposer,
-      onProposed: (ticket, by) => parts.trace?.(`${by}: leaves as proposal ${ticket}`),
+      onProposed: (ticket, by) => deps.trace?.(`${by}: leaves as proposal ${ticket}`),
     });
-    this.#deleted = new DeletedData(parts);
-    this.#filing = new PageFiling(parts, this.#deleted.freed, () => {
+    this.#deleted = new DeletedData(deps);
+    this.#filing = new PageFiling(deps, this.#deleted.freed, () => {
       for (const replica of this.#replicas.values()) replica.wakeCommitted();
     });
     this.#remote = new RemoteEntries({
       open: (name, replicated) => this.#replicas.get(name) ?? this.#create(name, replicated),
-      trace: parts.trace,
+      trace: deps.trace,
     });
-    freeInLaterTurns(parts.store.freeing, parts.clock);
+    freeInLaterTurns(deps.store.freeing, deps.clock);
   }
 
   /** Sets where transactions are proposed. Call this before the first session opens a database. */
@@ -140,7 +144,7 @@ export class SqlStateMachine implements StateMachine {
 
   /** No transaction begins to go into the log in parts until `PageStore.takesParts` is set again. */
   holdParts(): void {
-    this.#parts.store.takesParts = false;
+    this.#deps.store.takesParts = false;
   }
 
   /** The databases of this server, by name. */
@@ -160,7 +164,7 @@ export class SqlStateMachine implements StateMachine {
 
   /** Whether clients may write to another new database: see `maxDatabases`. */
   get mayCreate(): boolean {
-    const { maxDatabases } = this.#parts.limits;
+    const { maxDatabases } = this.#deps.limits;
     if (this.#replicas.size <= maxDatabases) return true;
     return [...this.#replicas.values()].filter(({ written }) => written).length < maxDatabases;
   }
@@ -182,7 +186,7 @@ export class SqlStateMachine implements StateMachine {
     const replica = this.#replicas.get(database.name);
     assert(replica?.database === database, 'the database was not replaced');
     replica.captured(transaction);
-    this.#parts.trace?.(`${by}: changed ${counted(transaction.changedPages, 'page')}`);
+    this.#deps.trace?.(`${by}: changed ${counted(transaction.changedPages, 'page')}`);
     this.#proposals.add(new Outgoing(replica, transaction, by, encoded));
   }
 
@@ -190,7 +194,7 @@ export class SqlStateMachine implements StateMachine {
     const proposer = this.#proposer;
     const term = this.leadingTerm;
     assert(proposer !== undefined && term !== undefined, 'only a leader proposes');
-    const { wallClockMs } = this.#parts;
+    const { wallClockMs } = this.#deps;
     if (wallClockMs === undefined) return proposer.propose(term, command);
     const timeMs = wallClockMs();
     replica.lastWriteMs = timeMs;
@@ -237,8 +241,8 @@ export class SqlStateMachine implements StateMachine {
     if (!this.#proposals.pending) this.#deleted.look(touched);
   }
 
-  untilRoom(): Promise<void> | undefined {
-    return this.#remote.untilRoom();
+  untilCapacity(): Promise<void> | undefined {
+    return this.#remote.untilCapacity();
   }
 
   /** The leader of the term before cannot complete its transactions any more. All servers see this at the same entry. */
@@ -251,9 +255,9 @@ export class SqlStateMachine implements StateMachine {
     const electedBefore = this.#electedTerm();
     const leadingBefore = this.leadingTerm;
     this.#transition = transition;
-    this.#parts.store.leading = this.leadingTerm !== undefined;
+    this.#deps.store.leading = this.leadingTerm !== undefined;
     const hasLeader = transition.leader !== undefined && transition.state !== 'leader';
-    if (transition.ready || hasLeader) this.#parts.store.repeatedLog.end();
+    if (transition.ready || hasLeader) this.#deps.store.repeatedLog.end();
     if (electedBefore !== undefined && electedBefore !== this.#electedTerm())
       this.#loseLeadership();
     const leading = this.leadingTerm;
@@ -269,7 +273,7 @@ export class SqlStateMachine implements StateMachine {
     const databases = replicas.map(({ database }) => database);
     this.#marks.set(this.newestEntry, databases);
     this.#deleted.snapshotTaken(databases);
-    return snapshotOf(databases, this.#parts.clock, { marks: this.#marks, filing: this.#filing });
+    return snapshotOf(databases, this.#deps.clock, { marks: this.#marks, filing: this.#filing });
   }
 
   async restore(snapshot: Snapshot): Promise<void> {
@@ -313,7 +317,7 @@ export class SqlStateMachine implements StateMachine {
     this.#held = undefined;
     for (const entries of held) this.apply(entries);
     if (this.leadingTerm === undefined) return;
-    this.#parts.store.leading = true;
+    this.#deps.store.leading = true;
     this.#listener?.leadershipReady();
   }
 
@@ -325,8 +329,8 @@ export class SqlStateMachine implements StateMachine {
   }
 
   #create(name: string, replicated: boolean): Replica {
-    const database = this.#parts.store.create(name);
-    const replica = new Replica(database, this.#parts.limits, replicated);
+    const database = this.#deps.store.create(name);
+    const replica = new Replica(database, this.#deps.limits, replicated);
     this.#replicas.set(name, replica);
     return replica;
   }
@@ -337,7 +341,7 @@ export class SqlStateMachine implements StateMachine {
     this.#replicas = new Map();
     for (const [name, { database }] of previous) {
       if (restored.has(database)) {
-        const replica = new Replica(database, this.#parts.limits, true);
+        const replica = new Replica(database, this.#deps.limits, true);
         replica.changedIndex = index;
         this.#replicas.set(name, replica);
       } else if (database.pinCount === 0) {
@@ -362,14 +366,14 @@ export class SqlStateMachine implements StateMachine {
     const complete = this.#proposals.committed(ticket);
     for (const by of complete?.sessions ?? []) {
       complete?.replica.commitOldest();
-      this.#parts.trace?.(`${by}: committed as entry ${describePlace(entry)}`);
+      this.#deps.trace?.(`${by}: committed as entry ${describePlace(entry)}`);
     }
     return complete?.replica;
   }
 
   #loseLeadership(): void {
     const begun = this.#proposals.clear();
-    const { entryPages } = this.#parts.store.limits;
+    const { entryPages } = this.#deps.store.limits;
     // Drop the speculative transactions of all databases before any waiter fails: a waiter may start another request at once.
     for (const replica of this.#replicas.values()) {
       replica.dropSpeculative(begun.get(replica) ?? 0, entryPages);
@@ -391,9 +395,9 @@ export class SqlStateMachine implements StateMachine {
   stop(reason: string): void {
     const led = this.#electedTerm() !== undefined;
     this.#stopped = reason;
-    this.#parts.store.leading = false;
+    this.#deps.store.leading = false;
     if (led) this.#loseLeadership();
     else this.#listener?.followingEnded();
-    this.#parts.onStopped(reason);
+    this.#deps.onStopped(reason);
   }
 }

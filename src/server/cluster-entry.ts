@@ -15,8 +15,8 @@ import type { Disk } from '../storage/disk/disk.ts';
 /** How long the other servers may take to tell the name of their cluster. */
 const NAME_TIMEOUT_MS = 2000;
 
-/** The parts that `ClusterEntry` works with. */
-export interface ClusterEntryParts {
+/** The dependencies of `ClusterEntry`. */
+export interface ClusterEntryDependencies {
   readonly config: Config;
   readonly version: string;
   readonly identity: Identity;
@@ -35,7 +35,7 @@ export interface ClusterEntryParts {
 export class ClusterEntry {
   /** Resolves when Raft has loaded its log. As long as this server searches for its cluster, there is nothing to load. */
   loaded: Promise<void> = Promise.resolve();
-  readonly #parts: ClusterEntryParts;
+  readonly #deps: ClusterEntryDependencies;
   /** Undefined when this server has a cluster. */
   #search: ClusterSearch | undefined;
   #founding: Founding | undefined;
@@ -43,14 +43,14 @@ export class ClusterEntry {
   #refusal: string | undefined;
 
   /** Starts Raft, unless this server has to find its cluster first: see `enter`. Wait for `loaded` afterwards. */
-  static async prepare(parts: ClusterEntryParts): Promise<ClusterEntry> {
-    const entry = new ClusterEntry(parts, await ClusterSearch.of(parts));
+  static async prepare(deps: ClusterEntryDependencies): Promise<ClusterEntry> {
+    const entry = new ClusterEntry(deps, await ClusterSearch.of(deps));
     if (entry.#search === undefined) await entry.#begin();
     return entry;
   }
 
-  private constructor(parts: ClusterEntryParts, search: ClusterSearch | undefined) {
-    this.#parts = parts;
+  private constructor(deps: ClusterEntryDependencies, search: ClusterSearch | undefined) {
+    this.#deps = deps;
     this.#search = search;
   }
 
@@ -67,7 +67,7 @@ export class ClusterEntry {
   /** What this server tells other servers about itself. */
   async report(proposal: Founding | undefined): Promise<Report> {
     if (this.#search !== undefined) return this.#search.report(proposal);
-    const { config, directory, identity, raft, version } = this.#parts;
+    const { config, directory, identity, raft, version } = this.#deps;
     const { id, address } = identity;
     const founding = this.#founding;
     const { configuration, leader, state } = raft.consensus.latest;
@@ -92,7 +92,7 @@ export class ClusterEntry {
    * them an operator has to add the server. This server must answer others meanwhile.
    */
   async enter(signal: AbortSignal): Promise<void> {
-    const { config, directory, identity, raft } = this.#parts;
+    const { config, directory, identity, raft } = this.#deps;
     if (this.#search !== undefined) {
       await this.#search.run(signal);
       await this.#begin();
@@ -105,7 +105,7 @@ export class ClusterEntry {
         this.#refusal = because;
       };
       const { consensus } = raft;
-      await joinCluster({ ...this.#parts, servers, consensus, refused }, signal);
+      await joinCluster({ ...this.#deps, servers, consensus, refused }, signal);
       this.#refusal = undefined;
       // `PlaceInCluster` also removes the mark, but only when the log names this server. A spare gets no log.
       if (signal.aborted) return;
@@ -117,7 +117,7 @@ export class ClusterEntry {
 
   /** A server that an operator has added has asked nobody for the name yet. */
   async #learnNameFromLeader(signal: AbortSignal): Promise<void> {
-    const { identity, logger, place, raft } = this.#parts;
+    const { identity, logger, place, raft } = this.#deps;
     await place.until(({ leader }) => leader !== undefined && leader.id !== identity.id);
     const { leader } = raft.consensus.latest;
     if (leader === undefined || signal.aborted) return;
@@ -127,7 +127,7 @@ export class ClusterEntry {
   }
 
   async #begin(): Promise<void> {
-    const { directory, raft } = this.#parts;
+    const { directory, raft } = this.#deps;
     this.#founding = await directory.founding();
     if (this.#founding !== undefined) raft.useCluster(this.#founding.cluster);
     this.loaded = raft.begin();
@@ -137,7 +137,7 @@ export class ClusterEntry {
 
   /** Asks servers of its cluster for the name of the cluster. C servers and older versions have none. */
   async #learnName(servers: readonly string[]): Promise<void> {
-    const { dial, directory, raft } = this.#parts;
+    const { dial, directory, raft } = this.#deps;
     const signal = AbortSignal.timeout(NAME_TIMEOUT_MS);
     const reports = await Promise.allSettled(
       servers.map((address) => reportOf(address, undefined, signal, dial)),

@@ -8,7 +8,7 @@ import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limit
 import { traceOptions } from '../operations/observe/trace-writer.ts';
 import { type Config, electionTimeoutMs } from '../operations/settings/config.ts';
 import { raftOptions } from '../raft/options.ts';
-import type { StateMachineLimits } from '../replica/state-machine-parts.ts';
+import type { StateMachineLimits } from '../replica/state-machine-dependencies.ts';
 import type { ClientAccess } from '../security/access/client-access.ts';
 import type { ServerTls } from '../security/tls/server-tls.ts';
 import type { EarlyCheckpoints } from '../storage/checkpoint/checkpoint-pace.ts';

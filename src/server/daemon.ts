@@ -13,10 +13,10 @@ import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
 import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
 import { ownApplication } from '../frontends/dqlite/client-origin.ts';
-import { acceptHttp, type HttpPortParts } from '../frontends/dqlite/http-port.ts';
+import { acceptHttp, type HttpPortDependencies } from '../frontends/dqlite/http-port.ts';
 import { Listener } from '../frontends/dqlite/listener.ts';
-import { HttpDoor } from '../frontends/http/http-door.ts';
 import type { HttpServer } from '../frontends/http/http-server.ts';
+import { LazyHttpServer } from '../frontends/http/lazy-http-server.ts';
 import { Gateway } from '../gateway/gateway.ts';
 import { loadNativeAddon } from '../native/addon.ts';
 import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
@@ -57,7 +57,7 @@ import { archiveChannel, startArchive } from './start-archive.ts';
 import { type StartedSql, startSql } from './start-sql.ts';
 
 /** The parts that `Daemon.start` needs. */
-export interface DaemonParts {
+export interface DaemonDependencies {
   readonly config: Config;
   readonly logger: ServerLog;
   readonly version: string;
@@ -81,12 +81,12 @@ export interface DaemonParts {
  * is committed, Raft gives it back to `SqlStateMachine`, and the session answers the client.
  */
 export class Daemon {
-  readonly #parts: DaemonParts;
+  readonly #deps: DaemonDependencies;
   readonly #built: Built;
   readonly #gateway: Gateway;
   readonly #connections: ClientConnections;
   readonly #duties: LeaderDuties;
-  readonly #http: HttpDoor;
+  readonly #http: LazyHttpServer;
   readonly #operations: ServerOperations;
   readonly #invitations = new Invitations(nodeClock);
   readonly #stopping = new AbortController();
@@ -98,14 +98,14 @@ export class Daemon {
    * a cluster is a member of it, and a server that is the only voter leads.
    * @throws UsageError, StartFailure, or an error of the storage
    */
-  static async start(parts: DaemonParts): Promise<Daemon> {
-    const { logger, onWaiting, version } = parts;
-    const config = { ...parts.config, address: await ownAddress(parts.config) };
+  static async start(deps: DaemonDependencies): Promise<Daemon> {
+    const { logger, onWaiting, version } = deps;
+    const config = { ...deps.config, address: await ownAddress(deps.config) };
     const access = await ClientAccess.open(config, logger);
     const directory = await DataDirectory.open(config.dataDir);
     const listening = { lockout: access.lockout, logger, maxConnections: config.maxConnections };
     const [listener, httpListener] = [new Listener(listening), new Listener(listening)];
-    const store = createPageStore(config, directory.path, parts.fatal);
+    const store = createPageStore(config, directory.path, deps.fatal);
     let raft: RaftThread | undefined;
     try {
       const disk = await openDiskFor(directory.path, config.diskBackend);
@@ -120,7 +120,7 @@ export class Daemon {
       // The Raft thread opens a disk of its own, and must not choose a back end that has failed here.
       const diskBackend = disk.backend === 'node' ? 'node' : config.diskBackend;
       const raftOptions = raftThreadOptions({ ...config, diskBackend }, identity, directory.path, {
-        isEmbedded: parts.isEmbedded,
+        isEmbedded: deps.isEmbedded,
         log: log?.port1,
         tls: peerTlsOptions(tls, access),
         leastLastTerm: await leastLastTerm(directory),
@@ -130,7 +130,7 @@ export class Daemon {
         clock: nodeClock,
         store,
         openPageFile: async (path) => ({
-          ...timed(await openPageFile(disk.disk, directory.path, path, parts.fatal), nodeClock),
+          ...timed(await openPageFile(disk.disk, directory.path, path, deps.fatal), nodeClock),
           rescue: (checksum) => raft?.rescue(checksum),
         }),
         limits: machineLimits(config),
@@ -146,24 +146,29 @@ export class Daemon {
         machine,
         onTransition: (transition) => {
           place.changed(transition);
-          parts.onTransition?.(transition);
+          deps.onTransition?.(transition);
           const { contradiction } = transition;
           if (contradiction === undefined || hasWithdrawn) return;
           hasWithdrawn = true;
           machine.stop(contradictionText(contradiction));
-          markContradiction(directory, contradiction).then(parts.onContradiction, parts.fatal);
+          markContradiction(directory, contradiction).then(deps.onContradiction, deps.fatal);
         },
         logger,
-        fatal: parts.fatal,
+        fatal: deps.fatal,
       });
       machine.proposeTo(raft.proposer);
       const entry = await ClusterEntry.prepare({ ...storage, ...port, raft, place, version });
       // Meanwhile the Raft thread loads its log.
-      const sql = startSql(config, { ...parts, directory: directory.path, store });
+      const sql = startSql(config, { ...deps, directory: directory.path, store });
       await entry.loaded;
       const built = {
         ...port,
-        ...{ access, directory, disk, listener, httpListener, entry },
+        access,
+        directory,
+        disk,
+        listener,
+        httpListener,
+        entry,
         ...sql,
         store,
         machine,
@@ -172,7 +177,7 @@ export class Daemon {
         trace,
         log: log?.port2,
       };
-      const daemon = new Daemon({ ...parts, config }, built);
+      const daemon = new Daemon({ ...deps, config }, built);
       await daemon.#serve();
       void daemon.#prepareForRequests();
       return daemon;
@@ -189,10 +194,10 @@ export class Daemon {
     }
   }
 
-  private constructor(parts: DaemonParts, built: Built) {
-    this.#parts = parts;
+  private constructor(deps: DaemonDependencies, built: Built) {
+    this.#deps = deps;
     this.#built = built;
-    const { config, logger } = parts;
+    const { config, logger } = deps;
     const { access, createEngine, dial, engine, identity, machine, raft, tls, trace } = built;
     const limits = sessionLimits(config);
     const slowStatements = new SlowStatements();
@@ -209,11 +214,17 @@ export class Daemon {
       },
       server: { id: identity.id, failureDomain: config.failureDomain },
       cluster: clusterView({
-        ...{ config, self: identity.id, raft, dial, signal: this.#stopping.signal },
+        config,
+        self: identity.id,
+        raft,
+        dial,
+        signal: this.#stopping.signal,
         report: async (proposal) =>
           this.#duties.comparison.addTo(await built.entry.report(proposal)),
       }),
-      ...{ onAudit: access.onAudit, identify: access.identifyUser, logIn: access.logIn },
+      onAudit: access.onAudit,
+      identify: access.identifyUser,
+      logIn: access.logIn,
       identifyGrant: access.identifyGrant,
       longWork: built.longWork,
       onSlowStatement: (statement) => {
@@ -240,7 +251,9 @@ export class Daemon {
         const hosts = access.isRestricted ? origin.tls?.certificate?.hosts : undefined;
         raft.adoptPeer(socket, introductionIn(peer, hosts), rest);
       },
-      ...{ tls, maxHandshakes: config.maxHandshakes, audit: access.audit },
+      tls,
+      maxHandshakes: config.maxHandshakes,
+      audit: access.audit,
       adoptTls: (socket, first) => raft.adoptTls(socket, first),
       onHttp: config.httpOnMainPort
         ? (socket, origin) => this.#http.accept(socket, origin)
@@ -256,16 +269,18 @@ export class Daemon {
     });
     this.#operations = new ServerOperations({
       ...built,
-      ...parts,
-      ...{ gateway: this.#gateway, invitations: this.#invitations },
+      ...deps,
+      gateway: this.#gateway,
+      invitations: this.#invitations,
       settings: new LiveSettings(config, limits, (level) => {
         logger.setLevel(level);
         raft.setLogLevel(level);
       }),
-      ...{ slowStatements, archive: () => this.#archive?.status },
+      slowStatements,
+      archive: () => this.#archive?.status,
       scrub: () => this.#duties.scrub.status,
     });
-    this.#http = new HttpDoor(() => this.#loadHttp(), logger);
+    this.#http = new LazyHttpServer(() => this.#loadHttp(), logger);
     this.#duties = new LeaderDuties({
       config,
       self: identity.id,
@@ -274,8 +289,12 @@ export class Daemon {
         failureDomain: config.failureDomain,
         weight: this.#gateway.shared.weight,
       }),
-      ...{ dial, logger, machine, directory: built.directory, store: built.store },
-      fatal: parts.fatal,
+      dial,
+      logger,
+      machine,
+      directory: built.directory,
+      store: built.store,
+      fatal: deps.fatal,
     });
   }
 
@@ -286,7 +305,7 @@ export class Daemon {
 
   /** Where the console is. Undefined: this server speaks no HTTP. */
   get consoleUrl(): string | undefined {
-    const { http, httpOnMainPort } = this.#parts.config;
+    const { http, httpOnMainPort } = this.#deps.config;
     const address = httpOnMainPort ? this.address : http;
     const scheme = (httpOnMainPort ? this.#built.tls : this.#built.httpTls) ? 'https' : 'http';
     // An abstract unix socket has no URL.
@@ -314,7 +333,7 @@ export class Daemon {
    * connections, the log and the data directory. Clients are waited for no longer than --stop-timeout.
    */
   async stop(): Promise<void> {
-    const { config, logger } = this.#parts;
+    const { config, logger } = this.#deps;
     const { dial, directory, httpListener, identity, listener, place, raft, tls } = this.#built;
     this.#stopping.abort();
     this.#duties.stop();
@@ -345,11 +364,12 @@ export class Daemon {
   }
 
   async #serve(): Promise<void> {
-    const { config, logger } = this.#parts;
+    const { config, logger } = this.#deps;
     const { access, dial, directory, entry, httpListener, listener, place, raft, tls } =
       this.#built;
     const { identity } = this.#built;
-    const onHttp: HttpPortParts['onHttp'] = (...connection) => this.#http.accept(...connection);
+    const onHttp: HttpPortDependencies['onHttp'] = (...connection) =>
+      this.#http.accept(...connection);
     const httpPort = {
       acceptor: this.#built.httpTls ?? tls?.acceptor,
       audit: access.audit,
@@ -374,14 +394,20 @@ export class Daemon {
     await place.untilSettled();
     this.#archive = startArchive({
       machine: this.#built.machine,
-      ...{ config, identity, cluster: entry.cluster, log: this.#built.log, logger },
-      ...{ consensus: raft.consensus, dial, signal: this.#stopping.signal },
+      config,
+      identity,
+      cluster: entry.cluster,
+      log: this.#built.log,
+      logger,
+      consensus: raft.consensus,
+      dial,
+      signal: this.#stopping.signal,
     });
   }
 
   /** Does what makes later requests faster. */
   async #prepareForRequests(): Promise<void> {
-    const { config, isEmbedded } = this.#parts;
+    const { config, isEmbedded } = this.#deps;
     const { place, practise, raft } = this.#built;
     const steps: AfterStart[] = [];
     // The processors of an embedded server belong to the application, or to its tests.
@@ -395,7 +421,7 @@ export class Daemon {
   }
 
   async #loadHttp(): Promise<HttpServer> {
-    const { config, logger } = this.#parts;
+    const { config, logger } = this.#deps;
     const { createHttpServer } = await import('../frontends/http/create-http-server.ts');
     await this.#operations.loadMetrics();
     const { access, dial } = this.#built;
@@ -407,7 +433,7 @@ export class Daemon {
       logger,
       operations: this.#operations,
       invitations: this.#invitations,
-      version: this.#parts.version,
+      version: this.#deps.version,
     };
     return createHttpServer({ server, address: this.address });
   }

@@ -16,8 +16,8 @@ import type { Identity } from '../storage/directory/app-files.ts';
 import type { DataDirectory } from '../storage/directory/directory.ts';
 import type { Disk } from '../storage/disk/disk.ts';
 
-/** The parts that `openPort` works with. */
-export interface OpenPortParts {
+/** The dependencies of `openPort`. */
+export interface OpenPortDependencies {
   readonly access: ClientAccess;
   readonly config: Config;
   readonly directory: DataDirectory;
@@ -46,7 +46,7 @@ export async function openPort({
   disk,
   listener,
   logger,
-}: OpenPortParts): Promise<OpenedPort> {
+}: OpenPortDependencies): Promise<OpenedPort> {
   const config = await withNewAddress(given, (await directory.identity())?.address);
   await getCertificate(config, listener, logger);
   const tls = await openTls(config, access.audit, logger);

@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net';
 import type { Status } from '../operations/observe/status.ts';
-import { Daemon, type DaemonParts } from './daemon.ts';
+import { Daemon, type DaemonDependencies } from './daemon.ts';
 
 /**
  * A `Daemon` that stops and starts again when it has met another history than its own. The start sets its files aside, and the leader sends it
  * the data anew. The process goes on, so this needs no service manager, and works inside of an application.
  */
 export class RenewingDaemon {
-  readonly #parts: DaemonParts;
+  readonly #deps: DaemonDependencies;
   /** The daemon that runs, or that is being stopped. */
   #daemon!: Daemon;
   /** Settles when the last start has ended. */
@@ -15,15 +15,15 @@ export class RenewingDaemon {
   #isStopping = false;
 
   /** See `Daemon.start`. */
-  static async start(parts: DaemonParts): Promise<RenewingDaemon> {
-    const renewing = new RenewingDaemon(parts);
+  static async start(deps: DaemonDependencies): Promise<RenewingDaemon> {
+    const renewing = new RenewingDaemon(deps);
     renewing.#started = renewing.#start();
     await renewing.#started;
     return renewing;
   }
 
-  private constructor(parts: DaemonParts) {
-    this.#parts = { ...parts, onContradiction: () => this.#renew() };
+  private constructor(deps: DaemonDependencies) {
+    this.#deps = { ...deps, onContradiction: () => this.#renew() };
   }
 
   get address(): string {
@@ -54,7 +54,7 @@ export class RenewingDaemon {
   }
 
   async #start(): Promise<void> {
-    this.#daemon = await Daemon.start(this.#parts);
+    this.#daemon = await Daemon.start(this.#deps);
   }
 
   #renew(): void {
@@ -62,6 +62,6 @@ export class RenewingDaemon {
     this.#started = this.#started
       .then(() => this.#daemon.stop())
       .then(() => this.#start())
-      .catch(this.#parts.fatal);
+      .catch(this.#deps.fatal);
   }
 }

@@ -50,7 +50,7 @@ const MAX_SESSIONS = 1000;
 const HERE = 'a command on this machine';
 
 /** The parts of a server that operators look at. */
-export interface ServerOperationsParts {
+export interface ServerOperationsDependencies {
   readonly access: ClientAccess;
   /** Undefined: the cluster has no archive. */
   readonly archive: () => ArchiveStatus | undefined;
@@ -80,14 +80,14 @@ export interface ServerOperationsParts {
 
 /** Looks at the parts of a server for its operators. */
 export class ServerOperations implements Operations {
-  readonly #parts: ServerOperationsParts;
+  readonly #deps: ServerOperationsDependencies;
   readonly #startedAt = performance.now();
   readonly #history: LoadHistory;
   readonly #turns = watchTurns();
   #meter: ProcessMeter | undefined;
 
-  constructor(parts: ServerOperationsParts) {
-    this.#parts = parts;
+  constructor(deps: ServerOperationsDependencies) {
+    this.#deps = deps;
     this.#history = new LoadHistory(() => this.#load());
   }
 
@@ -98,11 +98,11 @@ export class ServerOperations implements Operations {
   }
 
   async status(): Promise<Status> {
-    return this.#statusOf(await this.#parts.raft.status());
+    return this.#statusOf(await this.#deps.raft.status());
   }
 
   async overview(): Promise<ClusterOverview> {
-    const { dial, entry, raft } = this.#parts;
+    const { dial, entry, raft } = this.#deps;
     const self = await entry.report(undefined);
     const { configuration, leader } = raft.consensus.latest;
     const { servers } = configuration;
@@ -120,7 +120,7 @@ export class ServerOperations implements Operations {
   }
 
   async health(): Promise<Health> {
-    return this.#healthOf(await this.#parts.raft.status());
+    return this.#healthOf(await this.#deps.raft.status());
   }
 
   /** Loads the code for `metrics`, which would delay the start. */
@@ -131,7 +131,7 @@ export class ServerOperations implements Operations {
   }
 
   async metrics(): Promise<string> {
-    const { access, directory, gateway, raft, sqlThreads, store } = this.#parts;
+    const { access, directory, gateway, raft, sqlThreads, store } = this.#deps;
     const { metricsText, ProcessMeter } = await this.loadMetrics();
     this.#meter ??= new ProcessMeter();
     const node = await raft.status();
@@ -153,7 +153,7 @@ export class ServerOperations implements Operations {
   }
 
   async invite(request: InvitationRequest): Promise<InvitationMade> {
-    const { access, config, invitations } = this.#parts;
+    const { access, config, invitations } = this.#deps;
     if (!config.httpOnMainPort) {
       return {
         refused: 'new servers need HTTP on the port of this one: start it without --no-http',
@@ -172,7 +172,7 @@ export class ServerOperations implements Operations {
   }
 
   #load(): Load {
-    const { busySessionCount, shared } = this.#parts.gateway;
+    const { busySessionCount, shared } = this.#deps.gateway;
     const { reads, writes, phases, failures } = shared.times;
     const used = process.cpuUsage();
     return {
@@ -190,30 +190,30 @@ export class ServerOperations implements Operations {
 
   async sessions(): Promise<readonly SessionStatus[]> {
     const order = ['statement', 'transaction', 'nothing'];
-    return this.#parts.gateway
+    return this.#deps.gateway
       .sessions()
       .sort((a, b) => order.indexOf(a.doing) - order.indexOf(b.doing))
       .slice(0, MAX_SESSIONS);
   }
 
   async kill(id: number, by = HERE): Promise<{ readonly ended: Interruption }> {
-    const ended = this.#parts.gateway.interrupt(id);
+    const ended = this.#deps.gateway.interrupt(id);
     if (ended === 'statement' || ended === 'transaction') {
-      this.#parts.access.audit.record('client interrupted', { name: by, connection: id, ended });
+      this.#deps.access.audit.record('client interrupted', { name: by, connection: id, ended });
     }
     return { ended };
   }
 
   async slowStatements(): Promise<readonly SlowText[]> {
-    return this.#parts.slowStatements.list();
+    return this.#deps.slowStatements.list();
   }
 
   async log(): Promise<readonly LogEntry[]> {
-    return this.#parts.logger.recent;
+    return this.#deps.logger.recent;
   }
 
   async settings(): Promise<readonly SettingStatus[]> {
-    return this.#parts.settings.list();
+    return this.#deps.settings.list();
   }
 
   async change(
@@ -221,14 +221,13 @@ export class ServerOperations implements Operations {
     value: string,
     by = HERE,
   ): Promise<{ readonly problem: string | undefined }> {
-    const problem = this.#parts.settings.change(name, value);
-    if (problem === undefined)
-      this.#parts.logger.info({ by, name, value }, 'a setting was changed');
+    const problem = this.#deps.settings.change(name, value);
+    if (problem === undefined) this.#deps.logger.info({ by, name, value }, 'a setting was changed');
     return { problem };
   }
 
   async databases(): Promise<DatabaseStatus[]> {
-    const { gateway, machine } = this.#parts;
+    const { gateway, machine } = this.#deps;
     return Array.from(machine.replicas, ([name, replica]) => ({
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
@@ -237,7 +236,7 @@ export class ServerOperations implements Operations {
   }
 
   async #healthOf(node: RaftThreadStatus): Promise<Health> {
-    const { entry, gateway, identity, machine, raft } = this.#parts;
+    const { entry, gateway, identity, machine, raft } = this.#deps;
     const { latest: transition } = raft.consensus;
     const { servers } = transition.configuration;
     const isSpare = servers.find(({ id }) => id === identity.id)?.role === 'spare';
@@ -256,22 +255,22 @@ export class ServerOperations implements Operations {
   }
 
   async #statusOf(node: RaftThreadStatus): Promise<Status> {
-    const setAside = await asideFolders(this.#parts.directory.path);
+    const setAside = await asideFolders(this.#deps.directory.path);
     const { config, directory, disk, engine, entry, gateway, identity, listener, machine, raft } =
-      this.#parts;
+      this.#deps;
     const { latest: transition } = raft.consensus;
     const { id, address } = identity;
     const { servers } = transition.configuration;
     const members = serverStatuses(id, node, memberLogs(config, node));
     return {
-      version: this.#parts.version,
+      version: this.#deps.version,
       processId: process.pid,
       uptimeMs: Math.round(performance.now() - this.#startedAt),
       id,
       address,
       listen: config.listen ?? address,
-      protection: this.#parts.protection,
-      tls: this.#parts.tls?.status(),
+      protection: this.#deps.protection,
+      tls: this.#deps.tls?.status(),
       dataDir: directory.path,
       engine: engine.build,
       disk: disk.backend,
@@ -290,8 +289,8 @@ export class ServerOperations implements Operations {
       commitIndex: node.raft?.commitIndex ?? 0,
       appliedIndex: machine.appliedIndex,
       snapshotIndex: node.raft?.snapshotIndex ?? 0,
-      archive: this.#parts.archive(),
-      scrub: this.#parts.scrub(),
+      archive: this.#deps.archive(),
+      scrub: this.#deps.scrub(),
       connections: listener.connectionCount,
       databases: [...machine.replicas.keys()].map(textOfName),
       longestTurns: { main: this.#turns.longest, raft: node.longestTurn },

@@ -19,7 +19,7 @@ import type { Identity } from '../storage/directory/app-files.ts';
 const reportTimeoutMs = 2000;
 
 /** What a server needs to take part in writing the archive. */
-export interface ArchiveParts {
+export interface ArchiveDependencies {
   readonly config: Config;
   readonly identity: Identity;
   /** The name of the cluster. Undefined: C servers or older versions have founded it. */
@@ -46,23 +46,26 @@ export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChan
 }
 
 /** Starts the archive thread. Undefined: there is no archive. */
-export function startArchive(parts: ArchiveParts): ArchiveThread | undefined {
-  const data = threadData(parts);
+export function startArchive(deps: ArchiveDependencies): ArchiveThread | undefined {
+  const data = threadData(deps);
   if (data === undefined) return undefined;
   // Its connection is its own: clients' reads ask the leader, too, and must not wait.
-  const questions = new NewestEntryQuestions(parts);
-  const digests = new DatabaseDigests(parts.machine, nodeClock, parts.signal);
+  const questions = new NewestEntryQuestions(deps);
+  const digests = new DatabaseDigests(deps.machine, nodeClock, deps.signal);
   const answers = {
     newestEntry: async () => (await questions.ask()).index,
-    membersKnowFormat: () => membersKnowFormat(parts),
-    digestDatabases: async () =>
-      parts.config.fingerprintInterval > 0 ? digests.take() : undefined,
+    membersKnowFormat: () => membersKnowFormat(deps),
+    digestDatabases: async () => (deps.config.fingerprintInterval > 0 ? digests.take() : undefined),
   };
-  return new ArchiveThread(data, answers, nodeClock, parts.logger);
+  return new ArchiveThread(data, answers, nodeClock, deps.logger);
 }
 
 /** A member that does not answer may be an old one. */
-async function membersKnowFormat({ consensus, dial, identity }: ArchiveParts): Promise<boolean> {
+async function membersKnowFormat({
+  consensus,
+  dial,
+  identity,
+}: ArchiveDependencies): Promise<boolean> {
   const signal = AbortSignal.timeout(reportTimeoutMs);
   const others = consensus.latest.configuration.servers.filter(({ id }) => id !== identity.id);
   const reports = await Promise.all(
@@ -77,7 +80,7 @@ function threadData({
   config,
   identity,
   log,
-}: ArchiveParts): ArchiveThreadData | undefined {
+}: ArchiveDependencies): ArchiveThreadData | undefined {
   const { backupEndpoint, backupInterval, backupKeep, backupKeyFile, backupRegion, backupTo } =
     config;
   if (backupTo === undefined || log === undefined) return undefined;

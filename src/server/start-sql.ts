@@ -12,7 +12,7 @@ import { ThreadPool } from '../sql/thread/thread-pool.ts';
 import { newUse } from '../vfs/files/temporary-space.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { memoryForData } from './create-page-store.ts';
-import { practiseRequests } from './request-practice.ts';
+import { practiseRequests } from './request-warm-up.ts';
 
 /** SQLite of one server. */
 export interface StartedSql {
@@ -29,7 +29,7 @@ export interface StartedSql {
 }
 
 /** The parts of the server that SQLite uses. */
-interface SqlParts {
+interface SqlDependencies {
   /** The server is a part of an application, and must not take the processors from it. */
   readonly isEmbedded?: boolean;
   readonly store: PageStore;
@@ -39,8 +39,8 @@ interface SqlParts {
 }
 
 /** Compiles SQLite, and makes what runs it. @throws UsageError when its package is not installed */
-export function startSql(config: Config, parts: SqlParts): StartedSql {
-  const { directory, isEmbedded, logger, store } = parts;
+export function startSql(config: Config, deps: SqlDependencies): StartedSql {
+  const { directory, isEmbedded, logger, store } = deps;
   const compiled = compileEngine(config.engine);
   const limits = engineLimits(config);
   const longWork = isEmbedded === true ? undefined : new MainThreadPriority();

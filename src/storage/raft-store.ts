@@ -13,8 +13,8 @@ import { type OpenedSegment, Segments } from './log/segments.ts';
 import { WriteQueue } from './log/write-queue.ts';
 import { logFinding } from './recovery/findings.ts';
 import { carryOut, nanosecondsOf } from './recovery/repair.ts';
-import type { Survey } from './recovery/survey.ts';
-import { surveyCompletely, surveyQuickly } from './recovery/survey-for-start.ts';
+import type { Scan } from './recovery/scan.ts';
+import { scanCompletely, scanQuickly } from './recovery/scan-for-start.ts';
 import type { Damage, Repaired } from './scrub/damage.ts';
 import { StoreRepairs } from './scrub/store-repairs.ts';
 import { ArrivingFiles } from './snapshot/arriving-files.ts';
@@ -103,7 +103,7 @@ export class DiskRaftStore implements RaftStore {
     const names = await this.#makeVisibleDurable();
     this.#arriving.found(names);
     const quick = await this.#openCheckpoint(names, onSnapshot);
-    const found = quick ?? (await surveyCompletely(this.#options));
+    const found = quick ?? (await scanCompletely(this.#options));
     for (const finding of found.findings) logFinding(this.#options.logger, finding);
     const { disk, directory, clock } = this.#options;
     await carryOut(disk, directory, found.repairs, nanosecondsOf(clock));
@@ -141,17 +141,17 @@ export class DiskRaftStore implements RaftStore {
   async #openCheckpoint(
     names: readonly string[],
     onSnapshot?: (snapshot: Snapshot) => void,
-  ): Promise<Survey | undefined> {
-    let quick: Promise<Survey | undefined> | undefined;
+  ): Promise<Scan | undefined> {
+    let quick: Promise<Scan | undefined> | undefined;
     await this.#checkpoint.open(names, (meta) => {
-      quick = surveyQuickly(this.#options, meta);
+      quick = scanQuickly(this.#options, meta);
       // The error is thrown below.
       quick.catch(() => {});
     });
     const { meta } = this.#checkpoint;
     const data = onSnapshot && meta && this.#checkpoint.read(meta);
     if (meta !== undefined && data !== undefined) onSnapshot?.({ meta, data });
-    const found = await (quick ?? surveyQuickly(this.#options, meta));
+    const found = await (quick ?? scanQuickly(this.#options, meta));
     return meta && found;
   }
 

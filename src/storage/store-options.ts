@@ -3,7 +3,7 @@ import type { Logger } from '../base/logger.ts';
 import type { EarlyCheckpoints } from './checkpoint/checkpoint-pace.ts';
 import type { Disk } from './disk/disk.ts';
 
-/** The parts and the settings of a `DiskRaftStore`. */
+/** The dependencies and the settings of a `DiskRaftStore`. */
 export interface DiskRaftStoreOptions {
   readonly disk: Disk;
   /** The data directory. It exists, and this process holds its lock. */

@@ -26,7 +26,7 @@ export interface PageStoreLimits {
 export const largestEntryPages = 122_880;
 
 /** What a transaction may do that begins now. */
-export interface PageRoom {
+export interface PageCapacity {
   /** How many pages the memory for data still takes. */
   readonly growth: number;
   /** How many pages it still takes when old versions of changed pages are counted. */
@@ -46,7 +46,7 @@ const defaultLimits: PageStoreLimits = {
 /** Why a database of `before` pages may not become `after` pages long. These are names of errors. */
 export function refusalOfGrowth(
   limits: PageStoreLimits,
-  room: PageRoom,
+  room: PageCapacity,
   before: number,
   after: number,
 ): 'databaseFull' | 'memoryFull' | undefined {
@@ -58,7 +58,7 @@ export function refusalOfGrowth(
 /** Why a transaction may not change another page. These are names of errors. */
 export function refusalOfChange(
   limits: PageStoreLimits,
-  { changes, takesParts }: PageRoom,
+  { changes, takesParts }: PageCapacity,
   changed: number,
 ): 'transactionTooLarge' | 'tooLargeForMembers' | 'memoryFull' | undefined {
   if (changed >= limits.transactionPages) return 'transactionTooLarge';
@@ -87,7 +87,7 @@ export class PageStore {
   }
 
   /** How many pages the databases may grow, and how many they may change. */
-  get room(): PageRoom {
+  get room(): PageCapacity {
     const { allPages } = this.limits;
     const { livePages, unfiledPages } = this.memory;
     return {
@@ -98,7 +98,7 @@ export class PageStore {
   }
 
   /** The same for a transaction whose pages go to the disk while they arrive. */
-  get roomOnDisk(): PageRoom {
+  get roomOnDisk(): PageCapacity {
     if (this.memory.spilled.createFile === undefined) return this.room;
     const unlimited = Number.POSITIVE_INFINITY;
     return { ...this.room, growth: unlimited, changes: unlimited };

@@ -46,8 +46,10 @@ t.test('a log in one piece covers the time from its first transaction on', async
 t.test('a moment in a gap is refused, with the moments that can be restored', async (t) => {
   const archive = await archiveOf(2);
   const barrier: Entry = {
-    ...{ index: 10 as Index, term: 1 as Term },
-    ...{ type: 'barrier', data: Buffer.alloc(8) },
+    index: 10 as Index,
+    term: 1 as Term,
+    type: 'barrier',
+    data: Buffer.alloc(8),
   };
   const piece = { first: barrier.index, last: barrier.index, timeMs: firstMs + 5 * minute };
   const timeline = archive.timeline(firstTimeline);

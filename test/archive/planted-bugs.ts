@@ -24,7 +24,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     seed: 2,
   },
   'a piece counts as stored before the bucket has it': {
-    file: 'src/archive/writing-turn.ts',
+    file: 'src/archive/writing-tenure.ts',
     patches: [
       {
         find: '      await timeline.writeLog(piece, piece.bytes);\n',
@@ -37,7 +37,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     seed: 2,
   },
   'the time of the newest entry is taken when the leader has answered': {
-    file: 'src/archive/writing-turn.ts',
+    file: 'src/archive/writing-tenure.ts',
     patches: [
       {
         find: '      this.#hear({ index, beforeMs, before });\n',
@@ -71,7 +71,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     seed: 11,
   },
   'jumps of the clock are not stored': {
-    file: 'src/archive/writing-turn.ts',
+    file: 'src/archive/writing-tenure.ts',
     patches: [
       {
         find: '      for (const jump of piece.jumps) await timeline.writeJump(jump);\n',

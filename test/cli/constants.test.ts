@@ -9,7 +9,10 @@ const { withConstants } = await import(join(scripts, 'constants.mjs'));
 async function bundle(path: string, contents: string): Promise<string> {
   const { outputFiles } = await build({
     stdin: { contents, sourcefile: path, loader: 'ts' },
-    ...{ bundle: true, format: 'esm', write: false, logLevel: 'silent' },
+    bundle: true,
+    format: 'esm',
+    write: false,
+    logLevel: 'silent',
   });
   return outputFiles[0]?.text ?? '';
 }

@@ -51,7 +51,10 @@ t.test(
     const { directory, id, process: before } = damaged;
     await before.kill();
     damaged.process = await startDaemon({
-      ...{ directory, id, flags, port: before.port },
+      directory,
+      id,
+      flags,
+      port: before.port,
       preload: damageOnSignal,
     });
 

@@ -12,7 +12,9 @@ t.test('a leader whose main thread hangs hands over leadership, says why, and en
   await node.process.stop();
   const { directory, id } = node;
   node.process = await startDaemon({
-    ...{ directory, id, port: node.process.port },
+    directory,
+    id,
+    port: node.process.port,
     flags: ['--network-latency', String(LATENCY_MS)],
     preload: join(import.meta.dirname, 'hang-on-signal.mjs'),
   });

@@ -14,7 +14,11 @@ t.test('an import, UPDATE, CREATE INDEX and VACUUM happen as a whole or not at a
   t.comment(`WHOLE_SEED=${seed}`);
   const figures = await changeWholeTables({
     // The database needs more than the memory.
-    ...{ megabytes: 20, memory: '16MiB', servers: 1, kills, seed },
+    megabytes: 20,
+    memory: '16MiB',
+    servers: 1,
+    kills,
+    seed,
     directory: join(await temporaryDirectory(t), 'run'),
     progress: (line) => t.comment(line),
   });

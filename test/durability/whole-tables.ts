@@ -103,7 +103,9 @@ class Run {
   ): Promise<Run> {
     const { addresses } = servers;
     const database = await connect({
-      ...{ servers: addresses, database: databaseName, connections: 1 },
+      servers: addresses,
+      database: databaseName,
+      connections: 1,
       timeoutMs: Number.POSITIVE_INFINITY,
     });
     await database.exec(`CREATE TABLE t(${columns})`);

@@ -13,7 +13,7 @@ import type { Configuration } from '../../src/protocol/log.ts';
 import type { RequestOf } from '../../src/protocol/requests.ts';
 import { decodeResponse, type MemberLog, type Response } from '../../src/protocol/responses.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
-import type { StateMachineLimits } from '../../src/replica/state-machine-parts.ts';
+import type { StateMachineLimits } from '../../src/replica/state-machine-dependencies.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import type { Engine } from '../../src/sql/engine.ts';
 import { ThreadPool } from '../../src/sql/thread/thread-pool.ts';
@@ -50,7 +50,7 @@ export interface HarnessOptions {
   /** Wraps the engine, so that a test can count its calls or make them fail. */
   readonly wrapEngine?: (engine: Engine) => Engine;
   readonly failureDomain?: bigint;
-  /** See SharedParts. */
+  /** See SharedDependencies. */
   readonly identify?: (user: string) => Identity;
   readonly identifyGrant?: (grant: Grant) => Identity;
   /** The server starts as a follower. By default it leads. */

@@ -185,7 +185,10 @@ function tests(t: Test, otherEngine: boolean): void {
     await client.exec('CREATE TABLE new(a INTEGER, b TEXT)');
     client.send(request.prepare('INSERT INTO new VALUES (?, ?)'));
     t.same(await client.expect('statement'), {
-      ...{ kind: 'statement', database: 0, statement: 0, parameterCount: 2 },
+      kind: 'statement',
+      database: 0,
+      statement: 0,
+      parameterCount: 2,
     });
     client.send(request.prepare('SELECT a, b FROM new'));
     await client.expect('statement');

@@ -71,8 +71,11 @@ t.test('the example is a cluster, and goes on when the leader is killed', async 
       const port = await freePort();
       const data = join(folder, `data-${i}`);
       const { server } = launchServer({
-        ...{ command: process.execPath, args: [join(folder, 'app.mjs'), String(i + 1)], port },
-        ...{ ready: '', environment: { CLUSTER: cluster.join(), PORT: String(port), DATA: data } },
+        command: process.execPath,
+        args: [join(folder, 'app.mjs'), String(i + 1)],
+        port,
+        ready: '',
+        environment: { CLUSTER: cluster.join(), PORT: String(port), DATA: data },
       });
       t.teardown(() => server.kill());
       return { address, process: server, url: `http://127.0.0.1:${port}/` };

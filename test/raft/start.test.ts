@@ -8,7 +8,9 @@ import type { Entry, Index, Instant, ServerId, Term } from '../../src/raft/types
 
 t.test('a server that starts with a long log takes no snapshot before it has applied it', (t) => {
   const servers = [1n, 2n].map((id) => ({
-    ...{ id: id as ServerId, address: `host${id}`, role: 'voter' as const },
+    id: id as ServerId,
+    address: `host${id}`,
+    role: 'voter' as const,
   }));
   const term = 1 as Term;
   const entries: Entry[] = [
@@ -25,11 +27,15 @@ t.test('a server that starts with a long log takes no snapshot before it has app
 
 t.test('damaged files need a new snapshot, even if nothing was written since the last one', (t) => {
   const servers = [1n, 2n].map((id) => ({
-    ...{ id: id as ServerId, address: `host${id}`, role: 'voter' as const },
+    id: id as ServerId,
+    address: `host${id}`,
+    role: 'voter' as const,
   }));
   const term = 1 as Term;
   const snapshot = {
-    ...{ index: 7 as Index, term, configurationIndex: 1 as Index },
+    index: 7 as Index,
+    term,
+    configurationIndex: 1 as Index,
     configuration: { servers },
   };
   const now = 0 as Instant;
@@ -49,7 +55,8 @@ t.test('entries that are only on the disk are applied when they are read', (t) =
   const self = { id: 1n as ServerId, address: 'host1', role: 'voter' as const };
   const change = { type: 'change' as const, data: encodeConfiguration({ servers: [self] }) };
   const whole = (index: number, rest: Pick<Entry, 'data' | 'type'>): Entry => ({
-    ...{ index: index as Index, term },
+    index: index as Index,
+    term,
     ...rest,
   });
   const command = { type: 'command' as const, data: Buffer.alloc(64) };

@@ -24,8 +24,13 @@ async function twoConnections() {
     const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
     const [accepted] = (await once(server, 'connection')) as [Socket];
     const connection = new ClientConnection(accepted, originOf(accepted), {
-      ...{ answerGroup, gateway, startReading: readStatically, logger: pino({ level: 'silent' }) },
-      ...{ adoptPeer: () => {}, refusalOf: () => undefined, speaksOther: () => undefined },
+      answerGroup,
+      gateway,
+      startReading: readStatically,
+      logger: pino({ level: 'silent' }),
+      adoptPeer: () => {},
+      refusalOf: () => undefined,
+      speaksOther: () => undefined,
       identify: () => anybody,
       busyPoll: { asked: () => {}, answered: () => state.sent++ },
     });

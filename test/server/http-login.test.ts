@@ -38,7 +38,11 @@ interface Sender {
 function ask(port: number, { login, token, certificate }: Sender, path: string, body?: unknown) {
   const { cert, key } = certificate?.texts ?? {};
   const options: RequestOptions = {
-    ...{ host: 'localhost', port, path, ca: server.texts.ca, agent: false },
+    host: 'localhost',
+    port,
+    path,
+    ca: server.texts.ca,
+    agent: false,
     ...(certificate && { cert, key }),
     method: body === undefined ? 'GET' : 'POST',
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },

@@ -7,7 +7,9 @@ import type { MemberLog } from '../../src/protocol/responses.ts';
 
 const address = (id: number): string => `10.0.0.${id}:9001`;
 const server = (id: number, role: Role = 'voter') => ({
-  ...{ id: BigInt(id) as ServerId, address: address(id), role },
+  id: BigInt(id) as ServerId,
+  address: address(id),
+  role,
 });
 
 /** The report of a member that follows server 1. */
@@ -125,7 +127,9 @@ const cases: readonly {
 for (const { name, reports, logs = [], empty = [], survives, advice } of cases) {
   t.test(name, (t) => {
     const overview = overviewOf({
-      ...{ cluster: 'a', servers: [server(1), server(2), server(3)], logs },
+      cluster: 'a',
+      servers: [server(1), server(2), server(3)],
+      logs,
       reports: new Map(reports),
       empty: new Set(empty),
       waitsBecause: undefined,

@@ -2,7 +2,10 @@ import { PassThrough } from 'node:stream';
 import t, { type Test } from 'tap';
 import type { ServerId } from '../../src/base/ids.ts';
 import { type Introduction, mayBeAt } from '../../src/cluster/peers/introduction.ts';
-import { type AdmissionParts, PeerAdmission } from '../../src/cluster/peers/peer-admission.ts';
+import {
+  type AdmissionDependencies,
+  PeerAdmission,
+} from '../../src/cluster/peers/peer-admission.ts';
 import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
 import type { Sender, Transition } from '../../src/raft/events.ts';
 import { placeWith, TestClock, turns } from './peer-world.ts';
@@ -34,7 +37,7 @@ class World {
   readonly refused: bigint[] = [];
   answers: Answers = {};
 
-  constructor(t: Test, parts: Partial<AdmissionParts> = {}) {
+  constructor(t: Test, deps: Partial<AdmissionDependencies> = {}) {
     const answer = (address: string, signal: AbortSignal) =>
       new Promise<Answers[string]>((resolve, reject) => {
         const known = this.answers[address];
@@ -57,7 +60,7 @@ class World {
       moved: { cluster: undefined, hasMoved: async () => false },
       admit: ({ sender: { id } }, address) => void this.admitted.push({ id, address }),
       refused: ({ id }) => void this.refused.push(id),
-      ...parts,
+      ...deps,
     });
     t.teardown(() => this.admission.close());
   }

@@ -8,7 +8,7 @@ import type { Index, Instant, ServerId, Term } from '../../src/base/ids.ts';
 import { type Logger, nullLogger } from '../../src/base/logger.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { type PeerLimits, peerLimits } from '../../src/cluster/peers/peer-limits.ts';
-import { Peers, type PeersParts } from '../../src/cluster/peers/peers.ts';
+import { Peers, type PeersDependencies } from '../../src/cluster/peers/peers.ts';
 import { listenOn } from '../../src/native/endpoints.ts';
 import { Framer } from '../../src/protocol/framer.ts';
 import { encodePeerMessage } from '../../src/protocol/peer-codec.ts';
@@ -72,7 +72,7 @@ export const self = { id: 9n as ServerId, address: '127.0.0.1:21509' };
 export function worldFor(
   t: Test,
   limits: Partial<PeerLimits> = {},
-  parts: Partial<PeersParts> = {},
+  deps: Partial<PeersDependencies> = {},
 ): World {
   const clock = new TestClock();
   const world = {
@@ -111,7 +111,7 @@ export function worldFor(
       unreachable: (peer) => void world.unreachable.push(peer),
       snapshotArriving: (_from, term) => void world.arriving.push(term),
     },
-    ...parts,
+    ...deps,
   });
   t.teardown(() => peers.close());
   return { ...world, peers };

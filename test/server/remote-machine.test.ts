@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
-import { NodeEnd, type RemoteNodeParts } from '../../src/cluster/raft-thread/node-end.ts';
+import { NodeEnd, type RemoteNodeDependencies } from '../../src/cluster/raft-thread/node-end.ts';
 import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
 import { ThreadChannel } from '../../src/cluster/raft-thread/thread-channel.ts';
 import {
@@ -30,8 +30,8 @@ function bench() {
     on: () => {},
   };
   const handedOut: number[] = [];
-  const createNode = (parts: RemoteNodeParts) => ({
-    parts,
+  const createNode = (deps: RemoteNodeDependencies) => ({
+    deps,
     driver: { request: () => {} },
     handedOut: (bytes: number) => void handedOut.push(bytes),
     applied: () => {},
@@ -49,7 +49,7 @@ function bench() {
         ? unbatchApplied(message).map(({ entry }) => entry.index)
         : message.type,
     );
-  return { ...end.node.parts, end, sent, handedOut, pass, summary };
+  return { ...end.node.deps, end, sent, handedOut, pass, summary };
 }
 
 t.test('the entries of a long log travel at once, in parts and in their order', async (t) => {

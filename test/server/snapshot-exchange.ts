@@ -43,7 +43,10 @@ export async function exchange(
     }
   };
   const offer = new SnapshotOffer({
-    ...{ clock, data, header, write },
+    clock,
+    data,
+    header,
+    write,
     offer: 1,
     answerTimeoutMs: 1000,
   });

@@ -17,7 +17,7 @@ import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** What `FollowerReaders` works with. */
-export interface FollowerReadersParts {
+export interface FollowerReadersDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly hosts: readonly Host<RegisterMachine>[];
@@ -38,10 +38,10 @@ const slowestClock = 0.94;
 
 /** Clients that read from servers that follow. Some of them accept old data. */
 export class FollowerReaders {
-  readonly #parts: FollowerReadersParts;
+  readonly #deps: FollowerReadersDependencies;
 
-  constructor(parts: FollowerReadersParts) {
-    this.#parts = parts;
+  constructor(deps: FollowerReadersDependencies) {
+    this.#deps = deps;
   }
 
   start(): void {
@@ -49,7 +49,7 @@ export class FollowerReaders {
   }
 
   #think(): void {
-    const { clock, hosts, random } = this.#parts;
+    const { clock, hosts, random } = this.#deps;
     clock.after(random.int(0, maxThinkMs), () => {
       const host = hosts[random.int(0, hosts.length - 1)] as Host<RegisterMachine>;
       this.#read(host, random.int(0, 3) === 0 ? random.int(0, 200) : undefined);
@@ -57,7 +57,7 @@ export class FollowerReaders {
   }
 
   #read(host: Host<RegisterMachine>, maxStalenessMs: number | undefined): void {
-    const { clock, histories, random } = this.#parts;
+    const { clock, histories, random } = this.#deps;
     const register = random.int(0, histories.registers - 1);
     const end =
       maxStalenessMs === undefined
@@ -88,7 +88,7 @@ export class FollowerReaders {
 
   /** Checks a read that has to find the newest value. */
   #newest(register: number): (value: Found | undefined) => void {
-    const { clock, histories } = this.#parts;
+    const { clock, histories } = this.#deps;
     const begun = histories.begin('read', register, clock.now());
     return (value) => {
       if (value === undefined) histories.forget(begun);
@@ -98,7 +98,7 @@ export class FollowerReaders {
 
   /** Checks a read that may find an old value. It may also find one that the leader does not show yet. */
   #oldest(register: number, maxAgeMs: number): (value: Found | undefined) => void {
-    const { clock, histories } = this.#parts;
+    const { clock, histories } = this.#deps;
     const oldest = clock.now() - maxAgeMs;
     return (value) => {
       if (value === undefined || !histories.wasReplaced(register, value.found, oldest)) return;

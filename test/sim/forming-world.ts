@@ -198,7 +198,12 @@ export class FormingWorld {
     const { cluster, founding, id } = directory;
     const leads = cluster !== undefined && this.#works(cluster);
     return {
-      ...{ version: '', id, address, state: 'member', cluster: cluster?.name, founding },
+      version: '',
+      id,
+      address,
+      state: 'member',
+      cluster: cluster?.name,
+      founding,
       leader: leads ? { id, address } : undefined,
     };
   }

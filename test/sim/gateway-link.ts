@@ -7,7 +7,7 @@ import type { SqlService } from './sql-service.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** What a link is made of. */
-export interface GatewayLinkParts {
+export interface GatewayLinkDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly host: Host<SqlService>;
@@ -22,7 +22,7 @@ export interface GatewayLinkParts {
 export class GatewayLink implements Output {
   readonly client = 'a simulated client';
   readonly bufferedBytes = 0;
-  readonly #parts: GatewayLinkParts;
+  readonly #deps: GatewayLinkDependencies;
   /** The run of the server's process that this connection belongs to. */
   readonly #run: number;
   #session: RequestLoop | undefined;
@@ -30,9 +30,9 @@ export class GatewayLink implements Output {
   #receivedUntil = 0;
 
   /** @param first what the client sends at once */
-  constructor(parts: GatewayLinkParts, first: Buffer) {
-    this.#parts = parts;
-    this.#run = parts.host.run;
+  constructor(deps: GatewayLinkDependencies, first: Buffer) {
+    this.#deps = deps;
+    this.#run = deps.host.run;
     this.#onServer((service) => {
       this.#session = service.gateway?.accept(this, anybody);
       this.#session?.receive(first);
@@ -41,7 +41,7 @@ export class GatewayLink implements Output {
 
   /** The process at the other end has ended. */
   get isDead(): boolean {
-    return this.#parts.host.run !== this.#run;
+    return this.#deps.host.run !== this.#run;
   }
 
   send(bytes: Buffer): void {
@@ -55,7 +55,7 @@ export class GatewayLink implements Output {
 
   write(bytes: Uint8Array): boolean {
     const copy = Buffer.from(bytes);
-    const { received } = this.#parts;
+    const { received } = this.#deps;
     this.#receivedUntil = this.#later(this.#receivedUntil, () => received(copy));
     return true;
   }
@@ -69,7 +69,7 @@ export class GatewayLink implements Output {
   resumeReading(): void {}
 
   close(): void {
-    this.#receivedUntil = this.#later(this.#receivedUntil, () => this.#parts.ended());
+    this.#receivedUntil = this.#later(this.#receivedUntil, () => this.#deps.ended());
   }
 
   becomePeer(): void {
@@ -78,7 +78,7 @@ export class GatewayLink implements Output {
 
   /** Runs a function on the server after the delay of the network, unless its process has ended by then. */
   #onServer(run: (service: SqlService) => void): void {
-    const { host } = this.#parts;
+    const { host } = this.#deps;
     this.#sentUntil = this.#later(this.#sentUntil, () => {
       if (this.isDead) return;
       host.mainClock.arrive(() => {
@@ -90,7 +90,7 @@ export class GatewayLink implements Output {
 
   /** Runs a function after a random delay, and not before `notBefore`. @returns when */
   #later(notBefore: number, run: () => void): number {
-    const { clock, maxDelayMs, random } = this.#parts;
+    const { clock, maxDelayMs, random } = this.#deps;
     const now = clock.now();
     const at = Math.max(notBefore, now + random.int(0, maxDelayMs * 10) / 10);
     clock.after(at - now, run);

@@ -4,7 +4,7 @@ import { type DrivenByRaft, MachineEnd } from '../../src/cluster/raft-thread/mac
 import {
   awaitingSnapshots,
   NodeEnd,
-  type RemoteNodeParts,
+  type RemoteNodeDependencies,
 } from '../../src/cluster/raft-thread/node-end.ts';
 import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
 import { ThreadChannel } from '../../src/cluster/raft-thread/thread-channel.ts';
@@ -31,7 +31,7 @@ export interface Threads {
 }
 
 /** What the threads connect. */
-export interface ThreadsParts {
+export interface ThreadsDependencies {
   readonly clocks: {
     readonly world: VirtualClock;
     readonly main: HostClock;
@@ -42,14 +42,14 @@ export interface ThreadsParts {
   /** Makes what Raft drives on the main thread, and what sends requests to Raft. */
   readonly createMachine: (requests: RaftRequests) => DrivenByRaft;
   readonly createRaft: (
-    parts: RemoteNodeParts & { readonly awaiting: (store: RaftStore) => RaftStore },
+    deps: RemoteNodeDependencies & { readonly awaiting: (store: RaftStore) => RaftStore },
   ) => RaftProcess;
 }
 
 /** Connects Raft with the main thread as the server does. Only the port between the two threads is simulated. */
-export function connectThreads(parts: ThreadsParts): Threads {
-  const { clocks, random, createMachine, createRaft } = parts;
-  const port = new SimulatedPort(clocks.world, [clocks.main, clocks.raft], random, parts.port);
+export function connectThreads(deps: ThreadsDependencies): Threads {
+  const { clocks, random, createMachine, createRaft } = deps;
+  const port = new SimulatedPort(clocks.world, [clocks.main, clocks.raft], random, deps.port);
   const main = new ThreadChannel<ToRaft, FromRaft>(port, clocks.main);
   const raft = new ThreadChannel<FromRaft, ToRaft>(port.other, clocks.raft);
   const lease = new SharedLease(clocks.main);

@@ -12,7 +12,7 @@ import type { FaultyDisk } from './faulty-disk.ts';
 import type { HostClock } from './host-clock.ts';
 import { connectThreads } from './host-threads.ts';
 import { InlineRequests } from './inline-requests.ts';
-import type { Network, RaftParts, RaftProcess } from './network.ts';
+import type { Network, RaftDependencies, RaftProcess } from './network.ts';
 import { observedByRaft, observedOnMain, observedStore, type Watch } from './observed.ts';
 import type { Service } from './service.ts';
 import type { PortOptions } from './simulated-port.ts';
@@ -21,7 +21,7 @@ import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** What one host is made of. */
-export interface HostParts<S extends Service> {
+export interface HostDependencies<S extends Service> {
   readonly options: RaftOptions;
   readonly address: string;
   readonly world: VirtualClock;
@@ -57,9 +57,9 @@ export interface Life<S> {
 }
 
 /** What Raft has on the machine's side. */
-type MachineParts = Pick<RaftParts, 'machine' | 'onSettle' | 'onLease' | 'store'>;
+type MachineDependencies = Pick<RaftDependencies, 'machine' | 'onSettle' | 'onLease' | 'store'>;
 
-type CreateRaft = (parts: MachineParts) => RaftProcess;
+type CreateRaft = (deps: MachineDependencies) => RaftProcess;
 
 type Connected = Pick<Life<Service>, 'consensus' | 'raft' | 'holdUp' | 'calm'>;
 
@@ -73,7 +73,7 @@ export class Host<S extends Service = Service> {
   /** Of the thread that serves clients: the same one, or one of its own. */
   readonly mainClock: HostClock;
   readonly disk: FaultyDisk;
-  readonly #parts: HostParts<S>;
+  readonly #deps: HostDependencies<S>;
   readonly #watch: Watch;
   #life: Life<S> | undefined;
   /** Reads under way, with what was acknowledged when they were asked. */
@@ -83,16 +83,16 @@ export class Host<S extends Service = Service> {
   #paused = false;
   #stalled = false;
 
-  constructor(parts: HostParts<S>) {
-    this.#parts = parts;
-    this.id = parts.options.id;
-    this.address = parts.address;
-    this.isWitness = parts.options.isWitness;
-    this.clock = parts.clock;
-    this.mainClock = parts.threads?.mainClock ?? parts.clock;
-    this.disk = parts.disk;
+  constructor(deps: HostDependencies<S>) {
+    this.#deps = deps;
+    this.id = deps.options.id;
+    this.address = deps.address;
+    this.isWitness = deps.options.isWitness;
+    this.clock = deps.clock;
+    this.mainClock = deps.threads?.mainClock ?? deps.clock;
+    this.disk = deps.disk;
     const check = (run: () => void) => this.#check(run);
-    this.#watch = { id: this.id, around: parts.around, check };
+    this.#watch = { id: this.id, around: deps.around, check };
   }
 
   /** The process, from its start to its end; it may still be reading its disk. */
@@ -108,16 +108,16 @@ export class Host<S extends Service = Service> {
   start(): void {
     this.#run++;
     const run = this.#run;
-    this.#parts.around.log(this.id, () => 'starts');
+    this.#deps.around.log(this.id, () => 'starts');
     this.#boot().catch((error: unknown) => {
-      if (run === this.#run) this.#parts.around.fatal(this.id, error);
+      if (run === this.#run) this.#deps.around.fatal(this.id, error);
     });
   }
 
   /** The power is cut, or only the process is killed. */
   crash(how: 'power cut' | 'kill'): void {
     if (this.#life === undefined) return;
-    this.#parts.around.log(this.id, () => how);
+    this.#deps.around.log(this.id, () => how);
     this.#life = undefined;
     this.#reads.clear();
     this.#run++;
@@ -127,7 +127,7 @@ export class Host<S extends Service = Service> {
     if (this.mainClock !== this.clock) this.mainClock.die();
     if (how === 'kill') this.disk.kill();
     else this.disk.crash();
-    this.#parts.network.died(this, how);
+    this.#deps.network.died(this, how);
   }
 
   /** The whole process stands still. */
@@ -157,11 +157,11 @@ export class Host<S extends Service = Service> {
   }
 
   async #boot(): Promise<void> {
-    const { disk, members, network, around, createService, threads } = this.#parts;
+    const { disk, members, network, around, createService, threads } = this.#deps;
     const store = this.#store();
     const service = createService(this.mainClock);
-    const createRaft: CreateRaft = (parts) =>
-      network.createRaft(this, { ...this.#raftParts(), ...parts });
+    const createRaft: CreateRaft = (deps) =>
+      network.createRaft(this, { ...this.#raftParts(), ...deps });
     const connected =
       threads === undefined
         ? this.#connectInline(service, store, createRaft)
@@ -198,7 +198,7 @@ export class Host<S extends Service = Service> {
     createRaft: CreateRaft,
     port: PortOptions,
   ): Connected {
-    const { world, random } = this.#parts;
+    const { world, random } = this.#deps;
     const made: { consensus?: RaftConsensus } = {};
     const { raft, holdUp, calm } = connectThreads({
       clocks: { world, main: this.mainClock, raft: this.clock },
@@ -210,11 +210,11 @@ export class Host<S extends Service = Service> {
         const settle = (settlement: Settlement): void => this.#settle(consensus, settlement);
         return { ...this.#observedOnMain(consensus), settle };
       },
-      createRaft: (parts) =>
+      createRaft: (deps) =>
         createRaft({
-          ...parts,
-          machine: this.#observedByRaft(parts.machine),
-          store: parts.awaiting(store),
+          ...deps,
+          machine: this.#observedByRaft(deps.machine),
+          store: deps.awaiting(store),
         }),
     });
     assert(made.consensus !== undefined, 'the threads have a machine');
@@ -229,7 +229,7 @@ export class Host<S extends Service = Service> {
   }
 
   #observedOnMain(machine: StateMachine): StateMachine {
-    return observedOnMain(machine, this.#watch, this.mainClock, this.#parts.restoreMs);
+    return observedOnMain(machine, this.#watch, this.mainClock, this.#deps.restoreMs);
   }
 
   #observedByRaft(machine: StateMachine): StateMachine {
@@ -238,8 +238,8 @@ export class Host<S extends Service = Service> {
     });
   }
 
-  #raftParts(): Omit<RaftParts, keyof MachineParts> {
-    const { clock, options, random, around } = this.#parts;
+  #raftParts(): Omit<RaftDependencies, keyof MachineDependencies> {
+    const { clock, options, random, around } = this.#deps;
     return {
       options,
       clock,
@@ -262,7 +262,7 @@ export class Host<S extends Service = Service> {
 
   /** Promises go on when their process has ended. What they still request must not reach the next run's disk. */
   #observedRequests(requests: RaftRequests): RaftRequests {
-    const { around } = this.#parts;
+    const { around } = this.#deps;
     const run = this.#run;
     return {
       leaseHeld: (term) => run === this.#run && requests.leaseHeld(term),
@@ -290,13 +290,13 @@ export class Host<S extends Service = Service> {
     try {
       run();
     } catch (error) {
-      this.#parts.around.fail(error);
+      this.#deps.around.fail(error);
     }
   }
 
   #store(): RaftStore {
     const run = this.#run;
-    const { clock, disk, options, segmentBytes } = this.#parts;
+    const { clock, disk, options, segmentBytes } = this.#deps;
     const store = new DiskRaftStore({
       disk,
       directory,

@@ -1,21 +1,21 @@
 import type { Host } from './host.ts';
-import type { Nemesis, NemesisParts } from './nemesis.ts';
+import type { Nemesis, NemesisDependencies } from './nemesis.ts';
 
 /** Faults in several steps. In each one a server loses the leadership, and the server or its main thread notices it late. */
 export class LeadershipScenarios {
-  readonly #parts: NemesisParts;
+  readonly #deps: NemesisDependencies;
   readonly #nemesis: Nemesis;
 
-  constructor(parts: NemesisParts, nemesis: Nemesis) {
-    this.#parts = parts;
+  constructor(deps: NemesisDependencies, nemesis: Nemesis) {
+    this.#deps = deps;
     this.#nemesis = nemesis;
   }
 
   /** Transfers the leadership while the old leader is cut off, so that it does not learn of the new leader. */
   transferWhileCutOff(): void {
-    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#parts;
-    const [leader] = this.#parts.operators.leaders;
-    this.#parts.operators.transfer();
+    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
+    const [leader] = this.#deps.operators.leaders;
+    this.#deps.operators.transfer();
     clock.after(random.int(0, 100) / 10, () => {
       if (this.#nemesis.over || leader === undefined) return;
       log(() => `${leader.id} receives nothing from its peers`);
@@ -29,8 +29,8 @@ export class LeadershipScenarios {
 
   /** Transfers the leadership while all messages to the old leader arrive late. */
   transferOnSlowNetwork(): void {
-    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#parts;
-    const [leader] = this.#parts.operators.leaders;
+    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
+    const [leader] = this.#deps.operators.leaders;
     if (leader === undefined) return;
     const byMs = random.int(electionTimeoutMs / 4, electionTimeoutMs * 0.8);
     log(() => `messages to ${leader.id} arrive ${byMs} ms later`);
@@ -40,23 +40,23 @@ export class LeadershipScenarios {
     this.#nemesis.repairNetworkLater();
     clock.after(random.int(0, electionTimeoutMs), () => {
       if (this.#nemesis.over) return;
-      this.#parts.operators.handOver(leader, undefined);
+      this.#deps.operators.handOver(leader, undefined);
       this.#probeFor(leader, 3 * electionTimeoutMs);
     });
   }
 
   /** Transfers the leadership in the same turn as a write, often while the leader's disk is slower than the others. */
   transferWithWrite(): void {
-    const [leader] = this.#parts.operators.leaders;
-    if (leader !== undefined && this.#parts.random.int(0, 99) < 70) this.#nemesis.slowDisk(leader);
-    this.#parts.operators.transferWithNextWrite();
+    const [leader] = this.#deps.operators.leaders;
+    if (leader !== undefined && this.#deps.random.int(0, 99) < 70) this.#nemesis.slowDisk(leader);
+    this.#deps.operators.transferWithNextWrite();
   }
 
   /** Transfers the leadership away and back, while the main thread of the old leader gets no messages from Raft. */
   transferThereAndBack(): void {
-    const { clock, electionTimeoutMs, hosts, random, log } = this.#parts;
-    const [leader] = this.#parts.operators.leaders;
-    this.#parts.operators.transfer();
+    const { clock, electionTimeoutMs, hosts, random, log } = this.#deps;
+    const [leader] = this.#deps.operators.leaders;
+    this.#deps.operators.transfer();
     clock.after(random.int(0, 100) / 100, () => {
       if (this.#nemesis.over || leader === undefined) return;
       log(() => `the main thread of ${leader.id} gets no messages from Raft`);
@@ -66,7 +66,7 @@ export class LeadershipScenarios {
     clock.after(random.int(5, electionTimeoutMs), () => {
       const successor = hosts.find(({ life }) => life?.transition?.ready === true);
       if (this.#nemesis.over || leader === undefined || successor === undefined) return;
-      if (successor !== leader) this.#parts.operators.handOver(successor, leader.id);
+      if (successor !== leader) this.#deps.operators.handOver(successor, leader.id);
     });
   }
 
@@ -75,8 +75,8 @@ export class LeadershipScenarios {
    * neither in time, so that clients keep writing there.
    */
   loseAndRegain(): void {
-    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#parts;
-    const [leader] = this.#parts.operators.leaders;
+    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
+    const [leader] = this.#deps.operators.leaders;
     if (leader?.life === undefined || !leader.hasThreads) return;
     log(() => `peers do not hear ${leader.id}, and its main thread gets no messages from Raft`);
     leader.life.holdUp(random.int(3 * electionTimeoutMs, 7 * electionTimeoutMs));
@@ -87,14 +87,14 @@ export class LeadershipScenarios {
       if (this.#nemesis.over) return;
       this.#nemesis.repairNetwork();
       const successor = hosts.find(({ id, life }) => life?.transition?.ready && id !== leader.id);
-      if (successor !== undefined) this.#parts.operators.handOver(successor, leader.id);
+      if (successor !== undefined) this.#deps.operators.handOver(successor, leader.id);
     });
     this.#probeFor(leader, 7 * electionTimeoutMs);
   }
 
   /** Reads again and again from a server that may have been deposed. */
   #probeFor(host: Host, forMs: number): void {
-    const { clock, probe, random } = this.#parts;
+    const { clock, probe, random } = this.#deps;
     if (this.#nemesis.over || forMs <= 0) return;
     const pauseMs = random.int(1, 20);
     clock.after(pauseMs, () => {

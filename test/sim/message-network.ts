@@ -8,7 +8,7 @@ import type { PeerMessage } from '../../src/raft/messages.ts';
 import type { RaftStore } from '../../src/raft/ports.ts';
 import type { ServerId, Snapshot, SnapshotMeta, Term } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';
-import type { Network, NetworkOptions, RaftParts, RaftProcess } from './network.ts';
+import type { Network, NetworkOptions, RaftDependencies, RaftProcess } from './network.ts';
 import { nameOf, Paths } from './paths.ts';
 
 /** The path from one server to another. */
@@ -52,12 +52,12 @@ export class MessageNetwork implements Network {
     this.#log = log;
   }
 
-  createRaft(host: Host, parts: RaftParts): RaftProcess {
+  createRaft(host: Host, deps: RaftDependencies): RaftProcess {
     const driver = new Driver({
-      ...parts,
+      ...deps,
       transport: {
         send: (outbound) => {
-          parts.sending(outbound);
+          deps.sending(outbound);
           this.#send(host.id, outbound);
         },
         flush: () => {},
@@ -65,7 +65,7 @@ export class MessageNetwork implements Network {
       },
     });
     this.#hosts.set(host.id, host);
-    this.#drivers.set(host.id, { driver, store: parts.store });
+    this.#drivers.set(host.id, { driver, store: deps.store });
     return {
       start: () => driver.start(),
       driver,

@@ -7,7 +7,7 @@ import type { Operators } from './operators.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** What the nemesis needs. */
-export interface NemesisParts {
+export interface NemesisDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly network: Network;
@@ -27,7 +27,7 @@ export interface NemesisParts {
 export class Nemesis {
   readonly operators: Operators;
   readonly scenarios: LeadershipScenarios;
-  readonly #parts: NemesisParts;
+  readonly #deps: NemesisDependencies;
   readonly #actions: NemesisAction[] = [];
   /** The chance, in percent, that a new leader gets a fault. */
   readonly #electedPercent: number;
@@ -41,17 +41,17 @@ export class Nemesis {
   readonly #pauseMs: number;
   #over = false;
 
-  constructor(parts: NemesisParts) {
-    this.operators = parts.operators;
-    this.#parts = parts;
-    this.scenarios = new LeadershipScenarios(parts, this);
-    this.#electedPercent = this.#happens(40) ? parts.random.int(20, 80) : 0;
-    this.#pauseMs = parts.random.int(parts.electionTimeoutMs / 2, parts.electionTimeoutMs * 4);
-    this.#votedPercent = this.#happens(30) ? parts.random.int(5, 40) : 0;
-    this.#namesPercent = this.#happens(40) ? parts.random.int(1, 8) : 0;
-    this.#shipPercent = this.#happens(30) ? parts.random.int(10, 60) : 0;
+  constructor(deps: NemesisDependencies) {
+    this.operators = deps.operators;
+    this.#deps = deps;
+    this.scenarios = new LeadershipScenarios(deps, this);
+    this.#electedPercent = this.#happens(40) ? deps.random.int(20, 80) : 0;
+    this.#pauseMs = deps.random.int(deps.electionTimeoutMs / 2, deps.electionTimeoutMs * 4);
+    this.#votedPercent = this.#happens(30) ? deps.random.int(5, 40) : 0;
+    this.#namesPercent = this.#happens(40) ? deps.random.int(1, 8) : 0;
+    this.#shipPercent = this.#happens(30) ? deps.random.int(10, 60) : 0;
     for (const { run, weight } of Object.values(nemesisActions)) {
-      const count = weight * parts.random.int(0, 3);
+      const count = weight * deps.random.int(0, 3);
       for (let at = 0; at < count; at++) this.#actions.push(run);
     }
   }
@@ -63,7 +63,7 @@ export class Nemesis {
 
   /** Runs random actions until `heal`. */
   start(): void {
-    const { clock, hosts, random } = this.#parts;
+    const { clock, hosts, random } = this.#deps;
     clock.after(random.int(0, this.#pauseMs), () => {
       if (this.#over) return;
       const run = this.#actions[random.int(0, this.#actions.length - 1)];
@@ -79,7 +79,7 @@ export class Nemesis {
   /** A server has become leader. Most bugs show in the first moments of a leadership. */
   elected(host: Host): void {
     if (this.#over || !this.#happens(this.#electedPercent)) return;
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     clock.after(random.int(0, 250) / 10, () => {
       if (this.#over) return;
       const choice = random.int(0, 4);
@@ -94,7 +94,7 @@ export class Nemesis {
   /** A server votes. It may crash before or after its vote is durable. */
   voted(host: Host): void {
     if (this.#over || !this.#happens(this.#votedPercent)) return;
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     clock.after(random.int(0, 60) / 10, () => {
       if (!this.#over) this.crash(host, this.#happens(50) ? 'kill' : 'power cut');
     });
@@ -104,7 +104,7 @@ export class Nemesis {
   changingNames(host: Host, kind: string): void {
     const percent = this.#namesPercent * (kind === 'remove' ? 6 : 1);
     if (this.#over || percent === 0 || !this.#happens(percent)) return;
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     const { run } = host;
     clock.after(random.int(0, 40) / 10, () => {
       if (!this.#over && host.run === run) this.crash(host, 'power cut');
@@ -118,7 +118,7 @@ export class Nemesis {
       this.leaveBehind(host);
       return;
     }
-    const { clock, electionTimeoutMs, random } = this.#parts;
+    const { clock, electionTimeoutMs, random } = this.#deps;
     clock.after(random.int(0, electionTimeoutMs), () => {
       const [leader] = this.operators.leaders;
       if (this.#over || leader === undefined || leader === host) return;
@@ -129,7 +129,7 @@ export class Nemesis {
 
   /** Cuts a server off until the other logs no longer hold the entries that it lacks, so that it needs a snapshot. */
   leaveBehind(host: Host): void {
-    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#parts;
+    const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
     log(() => `${host.id} is cut off and falls behind`);
     for (const other of hosts) {
       if (other !== host) network.cut(other.id, host.id);
@@ -142,7 +142,7 @@ export class Nemesis {
   /** A server is sending or receiving a snapshot. */
   shipping(host: Host): void {
     if (this.#over || !this.#happens(this.#shipPercent)) return;
-    const { clock, electionTimeoutMs, random } = this.#parts;
+    const { clock, electionTimeoutMs, random } = this.#deps;
     const { run } = host;
     clock.after(random.int(0, electionTimeoutMs * 2) / 4, () => {
       if (this.#over || host.run !== run) return;
@@ -156,7 +156,7 @@ export class Nemesis {
 
   /** Ends all faults. No new ones follow. */
   heal(): void {
-    const { hosts, network, log } = this.#parts;
+    const { hosts, network, log } = this.#deps;
     log(() => 'all faults end');
     this.#over = true;
     this.operators.stop();
@@ -175,14 +175,14 @@ export class Nemesis {
     host.crash(how);
     this.startLater(host);
     if (how === 'power cut' || !this.#happens(30)) return;
-    const { clock, electionTimeoutMs, random } = this.#parts;
+    const { clock, electionTimeoutMs, random } = this.#deps;
     clock.after(random.int(0, electionTimeoutMs), () => {
       if (!this.#over) this.crash(host, 'power cut');
     });
   }
 
   crashAll(): void {
-    for (const host of this.#parts.hosts) {
+    for (const host of this.#deps.hosts) {
       host.crash('power cut');
       this.startLater(host);
     }
@@ -190,7 +190,7 @@ export class Nemesis {
 
   /** Starts the process again, as systemd does. */
   startLater(host: Host): void {
-    const { clock, electionTimeoutMs, random } = this.#parts;
+    const { clock, electionTimeoutMs, random } = this.#deps;
     const longestMs = this.#happens(40) ? 2 : electionTimeoutMs * (this.#happens(20) ? 8 : 1);
     clock.after(random.int(0, longestMs), () => {
       if (host.life === undefined) host.start();
@@ -199,7 +199,7 @@ export class Nemesis {
 
   /** The whole process stands still for a while. */
   pause(host: Host): void {
-    const { clock, electionTimeoutMs, random, log } = this.#parts;
+    const { clock, electionTimeoutMs, random, log } = this.#deps;
     if (host.life === undefined || host.paused) return;
     const { run } = host;
     log(() => `${host.id} is paused`);
@@ -213,7 +213,7 @@ export class Nemesis {
 
   /** The main thread is busy for a while, as with a long statement. The Raft thread continues. */
   stall(host: Host): void {
-    const { clock, electionTimeoutMs, random, log } = this.#parts;
+    const { clock, electionTimeoutMs, random, log } = this.#deps;
     if (host.life === undefined || host.stalled || !host.hasThreads) return;
     const { run } = host;
     log(() => `the main thread of ${host.id} is busy`);
@@ -230,7 +230,7 @@ export class Nemesis {
 
   /** Splits the hosts into two groups that cannot reach each other. */
   partition(): void {
-    const { hosts, network, random, log } = this.#parts;
+    const { hosts, network, random, log } = this.#deps;
     network.heal();
     const sides = new Map(hosts.map((host) => [host.id, random.int(0, 1)]));
     const oneWay = this.#happens(25);
@@ -249,7 +249,7 @@ export class Nemesis {
 
   /** Cuts one server off, in one direction or in both. */
   isolate(host: Host): void {
-    const { hosts, network, random, log } = this.#parts;
+    const { hosts, network, random, log } = this.#deps;
     const directions = random.int(0, 2);
     log(
       () => `${host.id} is cut off (${['both ways', 'cannot receive', 'cannot send'][directions]})`,
@@ -264,7 +264,7 @@ export class Nemesis {
 
   /** Cuts random paths, each in one direction. */
   cutSomePaths(): void {
-    const { hosts, network, random, log } = this.#parts;
+    const { hosts, network, random, log } = this.#deps;
     network.heal();
     const percent = random.int(10, 60);
     for (const from of hosts) {
@@ -278,7 +278,7 @@ export class Nemesis {
 
   /** Makes random paths slow, each in one direction. */
   slowNetwork(): void {
-    const { electionTimeoutMs, hosts, network, random, log } = this.#parts;
+    const { electionTimeoutMs, hosts, network, random, log } = this.#deps;
     const percent = random.int(10, 60);
     for (const from of hosts) {
       for (const to of hosts) {
@@ -291,18 +291,18 @@ export class Nemesis {
   }
 
   repairNetwork(): void {
-    this.#parts.log(() => 'the network works again');
-    this.#parts.network.heal();
+    this.#deps.log(() => 'the network works again');
+    this.#deps.network.heal();
   }
 
   breakLink(host: Host): void {
-    const { hosts, network, random } = this.#parts;
+    const { hosts, network, random } = this.#deps;
     const other = hosts[random.int(0, hosts.length - 1)];
     if (other !== undefined && other !== host) network.breakLink(host.id, other.id);
   }
 
   slowDisk(host: Host): void {
-    const { clock, random, electionTimeoutMs, log } = this.#parts;
+    const { clock, random, electionTimeoutMs, log } = this.#deps;
     host.disk.extraLatencyMs = random.int(1, electionTimeoutMs);
     log(() => `the disk of ${host.id} takes ${host.disk.extraLatencyMs} ms longer`);
     clock.after(random.int(0, electionTimeoutMs * 4), () => {
@@ -311,7 +311,7 @@ export class Nemesis {
   }
 
   breakDisk(host: Host): void {
-    const { clock, electionTimeoutMs, random, log } = this.#parts;
+    const { clock, electionTimeoutMs, random, log } = this.#deps;
     if (host.life === undefined) return;
     host.disk.fault = random.int(0, 1) === 0 ? 'broken' : 'full';
     log(() => `the disk of ${host.id} is ${host.disk.fault}`);
@@ -322,7 +322,7 @@ export class Nemesis {
 
   /** Repairs the network after a while, mostly: without that the cluster would commit very little. */
   repairNetworkLater(): void {
-    const { clock, electionTimeoutMs, random } = this.#parts;
+    const { clock, electionTimeoutMs, random } = this.#deps;
     if (this.#happens(20)) return;
     clock.after(random.int(0, electionTimeoutMs * 5), () => {
       if (!this.#over) this.repairNetwork();
@@ -330,6 +330,6 @@ export class Nemesis {
   }
 
   #happens(percent: number): boolean {
-    return this.#parts.random.int(0, 99) < percent;
+    return this.#deps.random.int(0, 99) < percent;
   }
 }

@@ -1,5 +1,5 @@
 import type { RemoteNode } from '../../src/cluster/raft-thread/node-end.ts';
-import type { Driver, DriverParts } from '../../src/raft/driver.ts';
+import type { Driver, DriverDependencies } from '../../src/raft/driver.ts';
 import type { Outbound } from '../../src/raft/events.ts';
 import type { ServerId } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';
@@ -11,7 +11,7 @@ export interface RaftProcess extends RemoteNode {
 }
 
 /** What Raft in one process is made of, but for its links. */
-export interface RaftParts extends Omit<DriverParts, 'transport'> {
+export interface RaftDependencies extends Omit<DriverDependencies, 'transport'> {
   /** A message is about to leave; not told of by sockets. */
   readonly sending: (outbound: Outbound) => void;
 }
@@ -19,7 +19,7 @@ export interface RaftParts extends Omit<DriverParts, 'transport'> {
 /** Everything between the hosts. Nothing is ever changed on the way; all else may happen to it until `calm`. */
 export interface Network {
   /** Raft for a new process on this host, linked with the others. */
-  createRaft(host: Host, parts: RaftParts): RaftProcess;
+  createRaft(host: Host, deps: RaftDependencies): RaftProcess;
   /** The process is gone, and with it all its connections; a power cut leaves nobody to say so. */
   died(host: Host, how: 'power cut' | 'kill'): void;
   /** Nothing passes from one to the other until `heal`. */

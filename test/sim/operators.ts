@@ -6,7 +6,7 @@ import type { Host } from './host.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
 /** What the operators need. */
-export interface OperatorParts {
+export interface OperatorDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly hosts: readonly Host[];
@@ -15,7 +15,7 @@ export interface OperatorParts {
 
 /** The operators of a simulated cluster: they change its members, transfer the leadership, and check that servers answer. */
 export class Operators {
-  readonly #parts: OperatorParts;
+  readonly #deps: OperatorDependencies;
   /** Requests without an answer. `run` is the run of the process that got the request. */
   readonly #unanswered = new Set<{ host: Host; run: number; what: string }>();
   #nextWriteOn: Host | undefined;
@@ -24,8 +24,8 @@ export class Operators {
   #transfers = 0;
   #over = false;
 
-  constructor(parts: OperatorParts) {
-    this.#parts = parts;
+  constructor(deps: OperatorDependencies) {
+    this.#deps = deps;
   }
 
   /** Changes of the members that were answered with success. */
@@ -53,14 +53,14 @@ export class Operators {
 
   /** The servers that believe that they lead. There may be several. */
   get leaders(): Host[] {
-    return this.#parts.hosts.filter(
+    return this.#deps.hosts.filter(
       (host) => !host.paused && host.life?.consensus.latest.state === 'leader',
     );
   }
 
   /** Asks for one membership change, or for several at short intervals. */
   changeMembers(): void {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     const count = this.#happens(40) ? random.int(2, 4) : 1;
     for (let at = 0; at < count; at++) {
       clock.after(random.int(0, 10 * at), () => {
@@ -70,7 +70,7 @@ export class Operators {
   }
 
   #change(): void {
-    const { hosts, random } = this.#parts;
+    const { hosts, random } = this.#deps;
     const target = hosts[random.int(0, hosts.length - 1)];
     if (target === undefined) return;
     for (const leader of this.leaders) {
@@ -98,18 +98,18 @@ export class Operators {
 
   #anything({ id, address }: Host): Change {
     const roles: readonly Role[] = ['voter', 'standby', 'spare'];
-    const role = roles[this.#parts.random.int(0, 2)] ?? 'voter';
+    const role = roles[this.#deps.random.int(0, 2)] ?? 'voter';
     const changes: readonly Change[] = [
       { kind: 'add', id, address },
       { kind: 'assign', id, role },
       { kind: 'remove', id },
     ];
-    return changes[this.#parts.random.int(0, 2)] ?? { kind: 'remove', id };
+    return changes[this.#deps.random.int(0, 2)] ?? { kind: 'remove', id };
   }
 
   /** Asks for a transfer of the leadership. */
   transfer(): void {
-    const { hosts, random } = this.#parts;
+    const { hosts, random } = this.#deps;
     for (const leader of this.leaders) {
       const { servers } = leader.life?.consensus.latest.configuration ?? { servers: [] };
       const voters = servers.filter(({ id, role }) => role === 'voter' && id !== leader.id);
@@ -143,7 +143,7 @@ export class Operators {
   }
 
   #ask(host: Host, what: string, promise: Promise<void>, done: () => void): void {
-    const { log } = this.#parts;
+    const { log } = this.#deps;
     log(() => `${host.id} is asked: ${what}`);
     const asked = { host, run: host.run, what };
     this.#unanswered.add(asked);
@@ -157,6 +157,6 @@ export class Operators {
   }
 
   #happens(percent: number): boolean {
-    return this.#parts.random.int(0, 99) < percent;
+    return this.#deps.random.int(0, 99) < percent;
   }
 }

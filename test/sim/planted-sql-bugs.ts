@@ -30,7 +30,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     patches: [
       {
         find: '    if (this.proven) return;\n',
-        replace: '    if (this.proven || this.#parts !== undefined) return;\n',
+        replace: '    if (this.proven || this.#deps !== undefined) return;\n',
       },
     ],
     why: 'a deposed leader answers with old rows',

@@ -45,8 +45,8 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/cluster/consensus/raft-consensus.ts',
     patches: [
       {
-        find: 'change.id === this.#parts.self && !votes',
-        replace: 'change.id === this.#parts.self && votes',
+        find: 'change.id === this.#deps.self && !votes',
+        replace: 'change.id === this.#deps.self && votes',
       },
     ],
     why: 'what is proposed behind the change is lost with the leadership',

@@ -8,7 +8,7 @@ import type { PeerQuestions } from '../../src/cluster/peers/peer-questions.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { ServerId } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';
-import type { Network, NetworkOptions, RaftParts, RaftProcess } from './network.ts';
+import type { Network, NetworkOptions, RaftDependencies, RaftProcess } from './network.ts';
 import { Paths } from './paths.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
@@ -84,8 +84,8 @@ export class SocketNetwork implements Network {
     this.#log = log;
   }
 
-  createRaft(host: Host, parts: RaftParts): RaftProcess {
-    const { clock, fatal, machine, onLease, onSettle, options, random, store } = parts;
+  createRaft(host: Host, deps: RaftDependencies): RaftProcess {
+    const { clock, fatal, machine, onLease, onSettle, options, random, store } = deps;
     const { address, id } = host;
     const node = new RaftNode(
       {

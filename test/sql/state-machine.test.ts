@@ -148,20 +148,20 @@ t.test('the waiter of a cancelled wait is not called', (t) => {
 });
 
 t.test(
-  'the number of speculative transactions is limited, and onRoom tells when there is room',
+  'the number of speculative transactions is limited, and onCapacity tells when there is room',
   (t) => {
     const { machine, consensus } = setUp();
     consensus.lead();
     const replica = machine.open('db');
     let told = 0;
-    replica.onRoom = () => told++;
-    t.ok(replica.hasRoom);
+    replica.onCapacity = () => told++;
+    t.ok(replica.hasCapacity);
     for (const mark of [1, 2]) machine.submit(capture(replica.database, mark));
-    t.notOk(replica.hasRoom);
+    t.notOk(replica.hasCapacity);
 
     consensus.commit(1);
 
-    t.ok(replica.hasRoom);
+    t.ok(replica.hasCapacity);
     t.equal(told, 1);
     t.end();
   },
@@ -350,14 +350,14 @@ t.test('after a start writers wait while too much of the log is in no snapshot',
   consensus.lead();
   const replica = machine.open('data');
   let hasHeard = false;
-  replica.onRoom = () => {
+  replica.onCapacity = () => {
     hasHeard = true;
   };
-  t.notOk(replica.hasRoom);
+  t.notOk(replica.hasCapacity);
   early.release();
-  t.notOk(replica.hasRoom, 'three entries are left');
+  t.notOk(replica.hasCapacity, 'three entries are left');
   late.release();
-  t.ok(replica.hasRoom);
+  t.ok(replica.hasCapacity);
   t.ok(hasHeard);
   t.end();
 });

@@ -4,7 +4,7 @@ import type { LongStatement, ThreadStatement } from '../../src/sql/thread/sql-th
 import {
   type SqlThreadEvents,
   ThreadPool,
-  type ThreadPoolParts,
+  type ThreadPoolDependencies,
 } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
@@ -20,9 +20,9 @@ class Bench {
   readonly threads: FakeThread[] = [];
   readonly pool: ThreadPool;
 
-  constructor(maxThreads: number, parts: Partial<ThreadPoolParts> = {}) {
+  constructor(maxThreads: number, deps: Partial<ThreadPoolDependencies> = {}) {
     this.pool = new ThreadPool({
-      ...parts,
+      ...deps,
       clock: this.clock,
       store: this.store,
       maxThreads,
@@ -37,7 +37,12 @@ class Bench {
   run(client: string): ThreadStatement {
     const { database } = this;
     const statement: LongStatement = {
-      ...{ client, database, version: database.committed, counts, kind: 'read', rows: true },
+      client,
+      database,
+      version: database.committed,
+      counts,
+      kind: 'read',
+      rows: true,
       ...{
         sql: Buffer.from(client),
         types: none,
@@ -45,8 +50,10 @@ class Bench {
         transaction: undefined,
         state: undefined,
       },
-      ...{ format: 'declared', readOnlyFor: undefined, maxRowsBytes: 0 },
-      ...{ circumstances: undefined },
+      format: 'declared',
+      readOnlyFor: undefined,
+      maxRowsBytes: 0,
+      circumstances: undefined,
     };
     return this.pool.run(statement);
   }
@@ -107,7 +114,8 @@ class FakeThread {
         hasVersion: false,
         writing: false,
       },
-      ...{ details: undefined, state: undefined },
+      details: undefined,
+      state: undefined,
     };
     this.events.heard(done);
   }

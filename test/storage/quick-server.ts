@@ -5,7 +5,7 @@ import { encodeFrames, encodePart, type Page, pageBytes } from '../../src/protoc
 import { Log } from '../../src/raft/log.ts';
 import type { Entry, Index } from '../../src/raft/types.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
-import type { StateMachineParts } from '../../src/replica/state-machine-parts.ts';
+import type { StateMachineDependencies } from '../../src/replica/state-machine-dependencies.ts';
 import { openPageFile } from '../../src/storage/checkpoint/open-page-file.ts';
 import type { DiskRaftStore } from '../../src/storage/raft-store.ts';
 import type { PageFile } from '../../src/vfs/backing/filed-pages.ts';
@@ -26,14 +26,14 @@ export type Model = ReadonlyMap<string, readonly number[]>;
 
 function machineFor(
   onStopped: (reason: string) => void,
-  parts: Partial<StateMachineParts> = {},
+  deps: Partial<StateMachineDependencies> = {},
 ): SqlStateMachine {
   return new SqlStateMachine({
     clock: hurriedClock,
     store: new PageStore(),
     limits: { maxDatabases: 9, maxSpeculativeTransactions: 9, maxSpeculativePages: 99 },
     onStopped,
-    ...parts,
+    ...deps,
   });
 }
 

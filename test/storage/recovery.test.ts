@@ -7,7 +7,7 @@ import { readWhole } from '../../src/storage/disk/disk.ts';
 import { StorageError } from '../../src/storage/errors.ts';
 import { encodeSegment } from '../../src/storage/log/segment.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
-import { survey } from '../../src/storage/recovery/survey.ts';
+import { scan } from '../../src/storage/recovery/scan.ts';
 import {
   batchBytes,
   directory,
@@ -200,11 +200,11 @@ t.test(
   },
 );
 
-t.test('a survey of all snapshots finds damage in an older one', async (t) => {
+t.test('a scan of all snapshots finds damage in an older one', async (t) => {
   const disk = await makeDirectory();
   const name = (await disk.list(directory)).find((one) => /^snapshot-1-16-\d+$/.test(one));
   disk.damage(`${directory}/${name}`, (bytes) => bytes.fill(1, 60, 61));
-  const { findings, snapshot } = await survey({
+  const { findings, snapshot } = await scan({
     disk,
     directory,
     trailingEntries: undefined,

@@ -30,7 +30,9 @@ function readNow(target: Uint8Array, offset: number): number {
 }
 
 const file: PageFile = {
-  ...{ readNow, checksum, descriptor: 3 },
+  readNow,
+  checksum,
+  descriptor: 3,
   read: async (...where) => readNow(...where),
   failed: () => t.fail('no page is damaged'),
   close: async () => {},
@@ -58,13 +60,18 @@ function marks(database: Database, version: Version, pages: readonly number[]): 
     ask: (slot) => {
       throw new Error(`slot ${slot} cannot be read`);
     },
-    ...{ checksum, isWholeBatch: () => false },
+    checksum,
+    isWholeBatch: () => false,
   });
   thread.follow({
     groups: structuredClone(memory.slots.groups.map((group) => group.shared)),
     slabs: memory.frames.changesSince(0),
-    ...{ nodes: [], spares: [], log: [], spill: undefined },
-    ...{ reader: new Int32Array(1), file: memory.fileWords },
+    nodes: [],
+    spares: [],
+    log: [],
+    spill: undefined,
+    reader: new Int32Array(1),
+    file: memory.fileWords,
   });
   const slots = pages.map((page) => slotOf(nodes.blocks, version, page));
   return [

@@ -177,7 +177,8 @@ t.test('other threads read while pages leave the memory and come back', async (t
   const readNow: PageFile['readNow'] = (target, offset) =>
     readSync(descriptor, target, 0, target.length, offset);
   const { first, memory } = filedPages(count, {
-    ...{ readNow, descriptor },
+    readNow,
+    descriptor,
     checksum: (page) => page[0] ?? 0,
   });
   memory.mostFrames = 512;

@@ -7,7 +7,10 @@ import { SlotTable } from '../../src/vfs/pool/slot-table.ts';
 
 /** A file that forgets everything. */
 const file: ScratchFile = {
-  ...{ descriptor: 0, write: () => true, truncate: () => {}, close: () => {} },
+  descriptor: 0,
+  write: () => true,
+  truncate: () => {},
+  close: () => {},
   read: (target) => void target.fill(0),
 };
 

@@ -46,7 +46,7 @@ t.test('parts from another server leave the memory, and their space comes back',
   for (let round = 0; round < 2; round++) {
     for (let first = 2; first < 10_000; first += 128) {
       database.applyPart(part(first, round));
-      await (database.untilRoom() ?? setImmediate());
+      await (database.untilCapacity() ?? setImmediate());
     }
     await until(
       () => memory.presentPages < 3600,

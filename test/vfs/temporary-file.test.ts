@@ -73,7 +73,10 @@ t.test('only what writes may have larger files than the limit', async (t) => {
 t.test('a full disk refuses the write, and says why', (t) => {
   const space = new TemporarySpace(4 * chunkBytes);
   const scratch = {
-    ...{ descriptor: -1, read: () => {}, truncate: () => {}, close: () => {} },
+    descriptor: -1,
+    read: () => {},
+    truncate: () => {},
+    close: () => {},
     write: () => false,
   };
   space.filesOnDisk = { memoryChunks: 0, open: () => scratch, isWriting: () => true };

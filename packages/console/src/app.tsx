@@ -1,6 +1,7 @@
 import type { ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ask, type Viewer } from './api.ts';
+import { Notice } from './components/notice.tsx';
 import { type Live, useLive } from './live.ts';
 import { Activity } from './pages/activity.tsx';
 import { Databases } from './pages/databases.tsx';
@@ -8,7 +9,6 @@ import { Members } from './pages/members.tsx';
 import { Overview } from './pages/overview.tsx';
 import { Server } from './pages/server.tsx';
 import { Sql } from './pages/sql.tsx';
-import { Notice } from './parts/notice.tsx';
 import { stateOf } from './state.ts';
 
 /** What every page gets. */

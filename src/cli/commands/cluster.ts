@@ -209,14 +209,19 @@ function membersJson(
   const list = members.map(({ id, address, role }, i) => {
     const { reachable = false, failureDomain, weight, log } = details[i] ?? {};
     return {
-      ...{ id, address, role, leader: address === leader, reachable },
+      id,
+      address,
+      role,
+      leader: address === leader,
+      reachable,
       follows: log && log.problem === '',
       lastIndex: log?.lastIndex,
       lag: log?.lag,
       answeredMs: log?.answeredMs,
       followedMs: log?.followedMs,
       problem: log?.problem || undefined,
-      ...{ failureDomain, weight },
+      failureDomain,
+      weight,
     };
   });
   return `${toJson(list)}\n`;

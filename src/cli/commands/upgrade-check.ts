@@ -38,7 +38,8 @@ Examples:
       return { id, address, role, leader: id === leader?.id, version: version || undefined };
     });
     const rows = members.map((member) => [
-      ...[String(member.id), member.address],
+      String(member.id),
+      member.address,
       member.leader ? `${member.role} (leader)` : member.role,
       member.version ?? '-',
     ]);

@@ -38,7 +38,7 @@ export async function csvTable(
     { length: file.width },
     (_, i) => new CsvColumn(targets?.[i]?.affinity ?? 'none', options.null),
   );
-  const isSample = !(await survey(file, columns, extent));
+  const isSample = !(await scan(file, columns, extent));
   let mark: DecimalMark | undefined;
   try {
     mark = options.decimal ?? decimalMarkOf(source.name, columns, layout.delimiter);
@@ -107,7 +107,7 @@ function targetsOf(
 }
 
 /** Shows the columns their cells. Returns whether they have seen all. */
-async function survey(
+async function scan(
   file: CsvRows,
   columns: readonly CsvColumn[],
   extent: Extent,

@@ -10,7 +10,7 @@ import { pageHash } from './page-hash.ts';
 import { partsOf, type SnapshotPart } from './snapshot-parts.ts';
 
 /** What an offer needs. */
-export interface SnapshotOfferParts {
+export interface SnapshotOfferDependencies {
   readonly header: InstallSnapshotHeader;
   /** Another number than that of earlier offers to the same follower. */
   readonly offer: number;
@@ -32,18 +32,18 @@ const mostWaiting = 64;
 export class SnapshotOffer {
   /** The size of the pages that the follower lacked. */
   lackedBytes = 0;
-  readonly #parts: SnapshotOfferParts;
+  readonly #deps: SnapshotOfferDependencies;
   readonly #answers = new Inbox<LackingPages>();
   /** The pages that the follower has not answered yet, by the number of their part. */
   readonly #waiting = new Map<number, Buffer>();
 
-  constructor(parts: SnapshotOfferParts) {
-    this.#parts = parts;
+  constructor(deps: SnapshotOfferDependencies) {
+    this.#deps = deps;
   }
 
   /** The follower has answered. */
   answered(answer: LackingPages): void {
-    if (answer.offer === this.#parts.offer) this.#answers.push(answer);
+    if (answer.offer === this.#deps.offer) this.#answers.push(answer);
   }
 
   /** The connection has ended. */
@@ -56,7 +56,7 @@ export class SnapshotOffer {
    * follower does not answer, or when the snapshot cannot be read.
    */
   async send(): Promise<boolean> {
-    const { data, header, offer, write } = this.#parts;
+    const { data, header, offer, write } = this.#deps;
     const { term } = header;
     await write({ ...header, kind: 'offerSnapshot', offer });
     const { lacking } = await this.#nextAnswer();
@@ -73,7 +73,7 @@ export class SnapshotOffer {
       await write({ kind: 'pageHashes', term, part, before, database, first, hashes });
       part++;
       // Heartbeats must not wait for the hashes of many parts.
-      await new Promise<void>((resolve) => this.#parts.clock.nextTurn(resolve));
+      await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
     }
     while (this.#waiting.size > 0) await this.#serve();
     await write({ kind: 'endSnapshot', term, checksum: checksum.digest() });
@@ -93,16 +93,16 @@ export class SnapshotOffer {
         .map((i) => pages.subarray(i * pageBytes, (i + 1) * pageBytes)),
     );
     this.lackedBytes += contents.length;
-    await this.#parts.write({
+    await this.#deps.write({
       kind: 'pageContents',
-      term: this.#parts.header.term,
+      term: this.#deps.header.term,
       part,
       contents,
     });
   }
 
   async #nextAnswer(): Promise<LackingPages> {
-    const { answerTimeoutMs, clock } = this.#parts;
+    const { answerTimeoutMs, clock } = this.#deps;
     const timer = clock.after(answerTimeoutMs, () => {
       this.fail(new Error(`no answer about the pages of a snapshot for ${answerTimeoutMs} ms`));
     });

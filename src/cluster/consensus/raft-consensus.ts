@@ -21,7 +21,7 @@ export interface RaftRequests extends Proposer {
 }
 
 /** What a RaftConsensus is made of. */
-export interface RaftConsensusParts {
+export interface RaftConsensusDependencies {
   readonly self: ServerId;
   readonly machine: StateMachine;
   readonly requests: RaftRequests;
@@ -39,7 +39,7 @@ interface Waiting {
  * Raft through it, and get promises.
  */
 export class RaftConsensus implements Consensus, StateMachine {
-  readonly #parts: RaftConsensusParts;
+  readonly #deps: RaftConsensusDependencies;
   readonly #waiting = new Map<Ticket, Waiting>();
   /** Reads that Raft has confirmed, with the entry that must be applied here before each. */
   #unapplied: { readonly index: Index; readonly waiting: Waiting }[] = [];
@@ -52,8 +52,8 @@ export class RaftConsensus implements Consensus, StateMachine {
   #handovers = 0;
   #stopped = false;
 
-  constructor(parts: RaftConsensusParts) {
-    this.#parts = parts;
+  constructor(deps: RaftConsensusDependencies) {
+    this.#deps = deps;
   }
 
   get latest(): Transition {
@@ -63,7 +63,7 @@ export class RaftConsensus implements Consensus, StateMachine {
   }
 
   leaseHeld(): boolean {
-    return this.#parts.requests.leaseHeld(this.#latest.term);
+    return this.#deps.requests.leaseHeld(this.#latest.term);
   }
 
   confirmLeadership(): Promise<void> {
@@ -81,7 +81,7 @@ export class RaftConsensus implements Consensus, StateMachine {
       change.kind === 'add' ||
       change.kind === 'move' ||
       (change.kind === 'assign' && change.role === 'voter');
-    const endsLeadership = change.id === this.#parts.self && !votes;
+    const endsLeadership = change.id === this.#deps.self && !votes;
     const question = { type: 'change', change } as const;
     return endsLeadership ? this.#askLast(question) : this.#ask(question);
   }
@@ -91,13 +91,13 @@ export class RaftConsensus implements Consensus, StateMachine {
   }
 
   apply(entries: readonly Applied[]): void {
-    this.#parts.machine.apply(entries);
+    this.#deps.machine.apply(entries);
     const newest = entries.at(-1);
     if (newest !== undefined) this.#received(newest.entry.index);
   }
 
-  untilRoom(): Promise<void> | undefined {
-    return this.#parts.machine.untilRoom?.();
+  untilCapacity(): Promise<void> | undefined {
+    return this.#deps.machine.untilCapacity?.();
   }
 
   transition(transition: Transition): void {
@@ -106,13 +106,13 @@ export class RaftConsensus implements Consensus, StateMachine {
   }
 
   takeSnapshot(): SnapshotData {
-    return this.#parts.machine.takeSnapshot();
+    return this.#deps.machine.takeSnapshot();
   }
 
   async restore(snapshot: Snapshot): Promise<void> {
     this.#restoring++;
     try {
-      await this.#parts.machine.restore(snapshot);
+      await this.#deps.machine.restore(snapshot);
     } finally {
       this.#restoring--;
     }
@@ -155,7 +155,7 @@ export class RaftConsensus implements Consensus, StateMachine {
   }
 
   #announce(): void {
-    const { machine, onTransition } = this.#parts;
+    const { machine, onTransition } = this.#deps;
     const { latest } = this;
     machine.transition(latest);
     onTransition?.(latest);
@@ -164,7 +164,7 @@ export class RaftConsensus implements Consensus, StateMachine {
   #ask(question: RaftQuestion): Promise<void> {
     if (this.#stopped) return Promise.reject(DqliteError.of('notLeader'));
     return new Promise((resolve, reject) => {
-      this.#waiting.set(this.#parts.requests.ask(question), { resolve, reject });
+      this.#waiting.set(this.#deps.requests.ask(question), { resolve, reject });
     });
   }
 

@@ -5,7 +5,7 @@ import type { Instant, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
 import { noTrace, type Trace } from '../../base/trace.ts';
-import { Driver, type DriverParts } from '../../raft/driver.ts';
+import { Driver, type DriverDependencies } from '../../raft/driver.ts';
 import type { Persist, Sender, Transition } from '../../raft/events.ts';
 import type { RaftOptions } from '../../raft/options.ts';
 import type { RaftStore } from '../../raft/ports.ts';
@@ -38,8 +38,8 @@ export interface RaftNodeOptions {
 }
 
 /** What a node is made of. */
-export interface RaftNodeParts
-  extends Pick<DriverParts, 'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'fatal'> {
+export interface RaftNodeDependencies
+  extends Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'fatal'> {
   readonly store: RaftStore;
   readonly clock: Clock;
   readonly random: Random;
@@ -72,16 +72,16 @@ const never = Number.NEGATIVE_INFINITY as Instant;
 export class RaftNode {
   /** Takes the requests of the main thread. */
   readonly driver: Driver;
-  readonly #parts: RaftNodeParts;
+  readonly #deps: RaftNodeDependencies;
   readonly #peers: Peers;
   readonly #backlog: Backlog;
   readonly #counter = new RaftCounter();
   readonly #appendTimes = new AppendTimes((ms) => this.#counter.appends.add(ms));
 
-  constructor(options: RaftNodeOptions, parts: RaftNodeParts) {
-    const { clock, random, logger, dial, questions, trace = noTrace } = parts;
-    const store = tracedStore(parts.store, trace, clock);
-    this.#parts = { ...parts, store };
+  constructor(options: RaftNodeOptions, deps: RaftNodeDependencies) {
+    const { clock, random, logger, dial, questions, trace = noTrace } = deps;
+    const store = tracedStore(deps.store, trace, clock);
+    this.#deps = { ...deps, store };
     this.#backlog = new Backlog(
       options.backlogBytes,
       () => this.#peers.pauseReading(),
@@ -113,7 +113,7 @@ export class RaftNode {
       ...(dial === undefined ? {} : { dial }),
       ...(questions === undefined ? {} : { questions }),
     });
-    const { machine, onSettle, onLease, onApplied, fatal } = parts;
+    const { machine, onSettle, onLease, onApplied, fatal } = deps;
     this.driver = new Driver({
       machine,
       clock,
@@ -126,7 +126,7 @@ export class RaftNode {
       options: options.raft,
       store: this.#countedStore(),
       transport: tracedTransport(this.#peers, trace, clock),
-      machineHasRoom: () => this.#backlog.untilLow(),
+      machineHasCapacity: () => this.#backlog.untilLow(),
       onTransition: (transition) => this.#changed(transition),
       onStep: tracedDecisions(trace),
     });
@@ -163,18 +163,18 @@ export class RaftNode {
       raft: this.driver.status(),
       peers: this.#peers.status(),
       backlogBytes: this.#backlog.bytes,
-      appendMs: this.#appendTimes.milliseconds(this.#parts.clock.now()),
+      appendMs: this.#appendTimes.milliseconds(this.#deps.clock.now()),
       counts: this.#counter.read(),
     };
   }
 
   /** Takes no more part: closes the links, and closes the store after its writes. */
   async stop(): Promise<void> {
-    this.#parts.onLease(never, 0 as Term);
+    this.#deps.onLease(never, 0 as Term);
     const idle = this.driver.stop();
     this.#peers.close();
     await idle;
-    await this.#parts.store.close();
+    await this.#deps.store.close();
   }
 
   #changed(transition: Transition): void {
@@ -185,7 +185,7 @@ export class RaftNode {
 
   /** The store, with its writes measured and counted as backlog. */
   #countedStore(): RaftStore {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#deps;
     return {
       ...(store.space === undefined ? {} : { space: store.space }),
       load: (onSnapshot) => store.load(onSnapshot),

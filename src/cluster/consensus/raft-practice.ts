@@ -11,7 +11,7 @@ import type { Outbound } from '../../raft/events.ts';
 import { isForRaft } from '../../raft/messages.ts';
 import { raftOptions } from '../../raft/options.ts';
 import type { RaftStore, StateMachine } from '../../raft/ports.ts';
-import { nextTurn, practise } from '../../runtime/process/practise.ts';
+import { nextTurn, practise } from '../../runtime/process/warm-up.ts';
 import { encodeSegment } from '../../storage/log/segment.ts';
 
 /** Proposals that are committed together. */

@@ -17,8 +17,8 @@ import type { FoundingRules } from './next-step.ts';
 /** How long another server may take to answer. */
 const ASK_TIMEOUT_MS = 2000;
 
-/** The parts that `ClusterSearch` works with. */
-export interface ClusterSearchParts {
+/** The dependencies of `ClusterSearch`. */
+export interface ClusterSearchDependencies {
   readonly config: Config;
   readonly version: string;
   readonly identity: Identity;
@@ -33,23 +33,23 @@ export interface ClusterSearchParts {
 
 /** Finds or founds the cluster of a server that was started with --cluster and has no data. Raft begins only afterwards. */
 export class ClusterSearch {
-  readonly #parts: ClusterSearchParts;
+  readonly #deps: ClusterSearchDependencies;
   readonly #formation: Formation;
 
   /** Undefined when the server needs no search: it has data, has joined a cluster, or was started without --cluster. */
-  static async of(parts: ClusterSearchParts): Promise<ClusterSearch | undefined> {
-    const { config, directory, disk } = parts;
+  static async of(deps: ClusterSearchDependencies): Promise<ClusterSearch | undefined> {
+    const { config, directory, disk } = deps;
     if (config.cluster === undefined || !(await isFresh(disk, directory.path))) return undefined;
     const { entries, isOneName } = await listedServers(config);
     const atLeast = isOneName ? config.voters : entries.length;
-    return (await directory.joining()) ? new ClusterSearch(parts, atLeast) : undefined;
+    return (await directory.joining()) ? new ClusterSearch(deps, atLeast) : undefined;
   }
 
-  private constructor(parts: ClusterSearchParts, atLeast: number) {
-    const { config, dial, identity, logger, version } = parts;
+  private constructor(deps: ClusterSearchDependencies, atLeast: number) {
+    const { config, dial, identity, logger, version } = deps;
     const { cluster = [], newCluster, standbys, voters, witness } = config;
     const rules: FoundingRules = { atLeast, standbys, voters };
-    this.#parts = parts;
+    this.#deps = deps;
     this.#formation = new Formation({
       self: { ...identity, version, list: [...cluster].sort(), newCluster, isWitness: witness },
       rules,
@@ -59,7 +59,7 @@ export class ClusterSearch {
       clock: nodeClock,
       waiting: (because) => {
         logger.info({ because }, 'this server waits for its cluster');
-        parts.onWaiting?.(because);
+        deps.onWaiting?.(because);
       },
     });
   }
@@ -76,7 +76,7 @@ export class ClusterSearch {
 
   /** Resolves when the data directory belongs to a cluster. Rejects when `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
-    const { directory, disk, identity, logger } = this.#parts;
+    const { directory, disk, identity, logger } = this.#deps;
     const way = await this.#formation.run(signal);
     if (way.kind === 'join') {
       const { cluster } = way;

@@ -3,8 +3,8 @@ import type { Server } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
 import { type FoundingRules, nextStep, type Sighting, type Step } from './next-step.ts';
 
-/** The parts that `Formation` works with. */
-export interface FormationParts {
+/** The dependencies of `Formation`. */
+export interface FormationDependencies {
   /** This server, which has no data. */
   readonly self: Omit<Report, 'state'>;
   readonly rules: FoundingRules;
@@ -41,15 +41,15 @@ const LONGEST_PAUSE_MS = 250;
  * empty in between. While it asks, it must not have agreed to the proposal of another server: see `answer`. docs/design/membership.md has the proof.
  */
 export class Formation {
-  readonly #parts: FormationParts;
+  readonly #deps: FormationDependencies;
   /** How many proposals of other servers this server has agreed to. */
   #agreed = 0;
   /** This server has found its way into a cluster, and must not agree to another one. */
   #isDecided = false;
   #because = '';
 
-  constructor(parts: FormationParts) {
-    this.#parts = parts;
+  constructor(deps: FormationDependencies) {
+    this.#deps = deps;
   }
 
   /** Why this server still waits. */
@@ -62,7 +62,7 @@ export class Formation {
    * to a question that it has asked before.
    */
   answer(proposal: Founding | undefined): Report {
-    const { self } = this.#parts;
+    const { self } = this.#deps;
     const report: Report = { ...self, state: this.#isDecided ? 'founding' : 'empty' };
     if (proposal === undefined || this.#isDecided) return report;
     const isNamed = proposal.founders.some(({ id }) => id === self.id);
@@ -77,12 +77,12 @@ export class Formation {
       signal.throwIfAborted();
       const way = await this.#round();
       if (way !== undefined) return way;
-      await new Promise<void>((resolve) => void this.#parts.clock.after(pauseMs, resolve));
+      await new Promise<void>((resolve) => void this.#deps.clock.after(pauseMs, resolve));
     }
   }
 
   async #round(): Promise<WayIn | undefined> {
-    const { entries, rules, self } = this.#parts;
+    const { entries, rules, self } = this.#deps;
     const agreed = this.#agreed;
     const sightings = await Promise.all((await entries()).map((entry) => this.#look(entry)));
     const step = nextStep({ ...self, state: 'empty' }, sightings, rules);
@@ -96,18 +96,18 @@ export class Formation {
   }
 
   async #look(entry: string): Promise<Sighting> {
-    const { ask, self } = this.#parts;
+    const { ask, self } = this.#deps;
     if (entry === self.address) return { entry, report: { ...self, state: 'empty' } };
     return { entry, report: await ask(entry) };
   }
 
   async #propose(founders: readonly Server[], agreed: number): Promise<WayIn | undefined> {
-    const founding = { cluster: this.#parts.newName(), founders };
+    const founding = { cluster: this.#deps.newName(), founders };
     return (await this.#allAgree(founding)) ? this.#begin(founding, agreed) : undefined;
   }
 
   async #allAgree(founding: Founding): Promise<boolean> {
-    const { ask, self } = this.#parts;
+    const { ask, self } = this.#deps;
     const others = founding.founders.filter(({ id }) => id !== self.id);
     const answers = await Promise.all(
       others.map(async ({ address, id }) => {
@@ -129,6 +129,6 @@ export class Formation {
   #waits(because: string): void {
     if (because === this.#because) return;
     this.#because = because;
-    this.#parts.waiting(because);
+    this.#deps.waiting(because);
   }
 }

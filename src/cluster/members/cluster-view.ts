@@ -16,8 +16,8 @@ import { NewestEntryQuestions } from './newest-entry.ts';
 /** How long a server may take to say who it is. */
 const REPORT_TIMEOUT_MS = 2000;
 
-/** The parts that `clusterView` works with. */
-export interface ClusterViewParts extends Pick<ClusterView, 'report'> {
+/** The dependencies of `clusterView`. */
+export interface ClusterViewDependencies extends Pick<ClusterView, 'report'> {
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
@@ -28,8 +28,8 @@ export interface ClusterViewParts extends Pick<ClusterView, 'report'> {
 }
 
 /** Answers the questions of clients and servers about this cluster. */
-export function clusterView(parts: ClusterViewParts): ClusterView {
-  const { config, dial, raft, report, self, signal } = parts;
+export function clusterView(deps: ClusterViewDependencies): ClusterView {
+  const { config, dial, raft, report, self, signal } = deps;
   const { consensus } = raft;
   const inquiry = new LeaderInquiry({ self, consensus, clock: nodeClock, dial, signal });
   const newestEntry = new NewestEntryQuestions({ consensus, dial, signal });

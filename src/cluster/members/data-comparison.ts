@@ -13,8 +13,8 @@ import { type FingerprintSource, Fingerprints } from './fingerprints.ts';
 /** How long a member may take to tell its fingerprint. */
 const REPORT_TIMEOUT_MS = 2000;
 
-/** The parts that `DataComparison` works with. */
-export interface DataComparisonParts {
+/** The dependencies of `DataComparison`. */
+export interface DataComparisonDependencies {
   readonly config: Pick<Config, 'cluster' | 'fingerprintInterval'>;
   readonly self: ServerId;
   readonly directory: Pick<DataDirectory, 'markWrong'>;
@@ -38,18 +38,19 @@ export interface DataComparisonParts {
 export class DataComparison {
   readonly #fingerprints: Fingerprints;
   readonly #check: FingerprintCheck;
-  readonly #parts: DataComparisonParts;
+  readonly #deps: DataComparisonDependencies;
 
-  constructor(parts: DataComparisonParts) {
-    const { config, dial, logger, machine, raft, self } = parts;
-    this.#parts = parts;
+  constructor(deps: DataComparisonDependencies) {
+    const { config, dial, logger, machine, raft, self } = deps;
+    this.#deps = deps;
     this.#check = new FingerprintCheck({
       self,
       members: () => raft.consensus.latest.configuration.servers,
       report: (address) =>
         reportOf(address, undefined, AbortSignal.timeout(REPORT_TIMEOUT_MS), dial),
       onWrong: (others) => void this.#repair(others),
-      ...{ clock: nodeClock, logger },
+      clock: nodeClock,
+      logger,
     });
     this.#fingerprints = new Fingerprints({
       intervalMs: config.fingerprintInterval,
@@ -80,7 +81,7 @@ export class DataComparison {
    * find its cluster without data: then it serves nothing, and an operator has to help.
    */
   async #repair(others: readonly string[]): Promise<void> {
-    const { config, directory, fatal, machine, onStopped, self } = this.#parts;
+    const { config, directory, fatal, machine, onStopped, self } = this.#deps;
     const differ = `its databases differ from those of ${others.join(' and ')}`;
     if (config.cluster === undefined) {
       machine.stop(`${differ}: stop it, remove its data directory, and let it join again`);

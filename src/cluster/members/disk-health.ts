@@ -17,8 +17,8 @@ const PAUSE_MS = 60_000;
 /** A successor may lack this many committed entries. They are on their way to it. */
 const CAUGHT_UP_WITHIN = 1024;
 
-/** The parts that `DiskHealth` works with. */
-export interface DiskHealthParts {
+/** The dependencies of `DiskHealth`. */
+export interface DiskHealthDependencies {
   /** How long the disk must be slow before this server hands over leadership. 0: never. */
   readonly slowForMs: number;
   /** A voter that has not answered for this time cannot be the successor. */
@@ -66,7 +66,7 @@ function canLead(peer: PeerStatus, { commitIndex }: RaftStatus, heardSince: numb
 
 /** While this server leads: hands leadership to a quicker voter when the disk of this server stays slow. */
 export class DiskHealth {
-  readonly #parts: DiskHealthParts;
+  readonly #deps: DiskHealthDependencies;
   /** How many measurements in a row were slow. */
   #slowCount = 0;
   #lastAppendMs: number | undefined;
@@ -74,16 +74,16 @@ export class DiskHealth {
   #stopped = false;
   #wake: (() => void) | undefined;
 
-  constructor(parts: DiskHealthParts) {
-    this.#parts = parts;
+  constructor(deps: DiskHealthDependencies) {
+    this.#deps = deps;
   }
 
   /** Runs until `stop`. Never rejects. */
   async run(): Promise<void> {
-    while (!this.#stopped && this.#parts.slowForMs > 0) {
+    while (!this.#stopped && this.#deps.slowForMs > 0) {
       await this.#pause();
       if (!this.#leads()) this.#slowCount = 0;
-      else if (this.#parts.clock.now() >= this.#pausedUntil) await this.#measure();
+      else if (this.#deps.clock.now() >= this.#pausedUntil) await this.#measure();
     }
   }
 
@@ -93,12 +93,12 @@ export class DiskHealth {
   }
 
   #leads(): boolean {
-    const { state, ready, transferring } = this.#parts.consensus.latest;
+    const { state, ready, transferring } = this.#deps.consensus.latest;
     return !this.#stopped && state === 'leader' && ready && !transferring;
   }
 
   async #measure(): Promise<void> {
-    const { clock, electionTimeoutMs, logger, status } = this.#parts;
+    const { clock, electionTimeoutMs, logger, status } = this.#deps;
     try {
       const { raft, appendMs } = await status();
       if (raft === undefined || !this.#leads()) return;
@@ -116,7 +116,7 @@ export class DiskHealth {
   }
 
   async #handOver({ id, address, answerMs }: QuickerVoter, appendMs?: number): Promise<void> {
-    const { clock, consensus, logger } = this.#parts;
+    const { clock, consensus, logger } = this.#deps;
     this.#pausedUntil = clock.now() + PAUSE_MS;
     const fields = {
       appendMs: rounded(appendMs),
@@ -135,7 +135,7 @@ export class DiskHealth {
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#parts.clock.after(this.#parts.slowForMs / MEASUREMENTS, resolve);
+      const timer = this.#deps.clock.after(this.#deps.slowForMs / MEASUREMENTS, resolve);
       this.#wake = () => {
         timer.cancel();
         resolve();

@@ -4,8 +4,8 @@ import type { Server } from '../../protocol/log.ts';
 import type { Fingerprint, Report } from '../../protocol/report.ts';
 import { majority } from '../../raft/quorum.ts';
 
-/** The parts that `FingerprintCheck` works with. */
-export interface FingerprintCheckParts {
+/** The dependencies of `FingerprintCheck`. */
+export interface FingerprintCheckDependencies {
   readonly self: bigint;
   readonly members: () => readonly Server[];
   /** Rejects when the member does not answer, or does not know this question. */
@@ -24,11 +24,11 @@ const ASK_AFTER_MS = [2000, 10_000, 60_000];
  * of a disk, or of this program.
  */
 export class FingerprintCheck {
-  readonly #parts: FingerprintCheckParts;
+  readonly #deps: FingerprintCheckDependencies;
   #timer: Timer | undefined;
 
-  constructor(parts: FingerprintCheckParts) {
-    this.#parts = parts;
+  constructor(deps: FingerprintCheckDependencies) {
+    this.#deps = deps;
   }
 
   /** Asks the others for theirs. A newer fingerprint takes the place of this one. */
@@ -36,7 +36,7 @@ export class FingerprintCheck {
     this.#timer?.cancel();
     const afterMs = ASK_AFTER_MS[attempt];
     if (afterMs === undefined) return;
-    this.#timer = this.#parts.clock.after(afterMs, () => void this.#ask(own, attempt));
+    this.#timer = this.#deps.clock.after(afterMs, () => void this.#ask(own, attempt));
   }
 
   stop(): void {
@@ -44,7 +44,7 @@ export class FingerprintCheck {
   }
 
   async #ask(own: Fingerprint, attempt: number): Promise<void> {
-    const { logger, members, onWrong, report, self } = this.#parts;
+    const { logger, members, onWrong, report, self } = this.#deps;
     const holders = members().filter(({ role }) => role !== 'spare');
     const others = holders.filter(({ id }) => id !== self);
     const sums = new Map<string, string[]>([[own.sum, ['this server']]]);

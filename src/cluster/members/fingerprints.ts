@@ -12,8 +12,8 @@ export interface FingerprintSource {
   };
 }
 
-/** The parts that `Fingerprints` works with. */
-export interface FingerprintParts {
+/** The dependencies of `Fingerprints`. */
+export interface FingerprintDependencies {
   /** How often a fingerprint is taken, in milliseconds. 0: never. */
   readonly intervalMs: number;
   readonly clock: Pick<Clock, 'nextTurn'>;
@@ -34,19 +34,19 @@ const PAGES_A_TURN = 128;
 export class Fingerprints {
   /** The newest one. */
   last: Fingerprint | undefined;
-  readonly #parts: FingerprintParts;
+  readonly #deps: FingerprintDependencies;
   readonly #buffer = Buffer.alloc(PAGES_A_TURN * PAGE_BYTES);
   #interval: number;
   #isTaking = false;
 
-  constructor(parts: FingerprintParts) {
-    this.#parts = parts;
+  constructor(deps: FingerprintDependencies) {
+    this.#deps = deps;
     this.#interval = this.#present();
   }
 
   /** Call this after each entry that was applied. */
   applied(index: number): void {
-    if (index % fingerprintStep !== 0 || this.#parts.intervalMs === 0) return;
+    if (index % fingerprintStep !== 0 || this.#deps.intervalMs === 0) return;
     const interval = this.#present();
     if (interval === this.#interval || this.#isTaking) return;
     this.#interval = interval;
@@ -55,12 +55,12 @@ export class Fingerprints {
 
   /** The number of the present interval. */
   #present(): number {
-    return Math.floor(this.#parts.wallClockMs() / this.#parts.intervalMs);
+    return Math.floor(this.#deps.wallClockMs() / this.#deps.intervalMs);
   }
 
   async #take(index: number): Promise<void> {
     this.#isTaking = true;
-    const images = [...this.#parts.databases()]
+    const images = [...this.#deps.databases()]
       .map((database) => ({ name: database.name, image: database.pinCommitted() }))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
     let sum = 0;
@@ -70,12 +70,12 @@ export class Fingerprints {
         const count = Math.min(PAGES_A_TURN, image.pageCount - first + 1);
         for (let i = 0; i < count; i++) image.copyPage(first + i, this.#buffer, i * PAGE_BYTES);
         sum = crc32(this.#buffer.subarray(0, count * PAGE_BYTES), sum);
-        await new Promise<void>((resolve) => this.#parts.clock.nextTurn(resolve));
+        await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
       }
       image.release();
     }
     this.#isTaking = false;
     this.last = { index, sum: sum.toString(16).padStart(8, '0') };
-    this.#parts.onTaken(this.last);
+    this.#deps.onTaken(this.last);
   }
 }

@@ -46,8 +46,8 @@ function problemOf(peer: PeerStatus, now: Instant, electionTimeoutMs: number): s
   return 'it answers, but writes nothing to its log';
 }
 
-/** The parts that `FollowerWatch` works with. */
-export interface FollowerWatchParts {
+/** The dependencies of `FollowerWatch`. */
+export interface FollowerWatchDependencies {
   readonly electionTimeoutMs: number;
   /** The state of Raft on this server. Rejects when Raft has stopped. */
   readonly status: () => Promise<RaftStatus | undefined>;
@@ -60,7 +60,7 @@ export interface FollowerWatchParts {
  * voter does not help to commit writes, so an operator should know.
  */
 export class FollowerWatch {
-  readonly #parts: FollowerWatchParts;
+  readonly #deps: FollowerWatchDependencies;
   /** The problem of each member in the last warning about it. */
   readonly #warned = new Map<bigint, string>();
   /** The members whose log has gone back, and about which this server has warned. */
@@ -68,13 +68,13 @@ export class FollowerWatch {
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: FollowerWatchParts) {
-    this.#parts = parts;
+  constructor(deps: FollowerWatchDependencies) {
+    this.#deps = deps;
   }
 
   /** Checks the members once in each election timeout, until `stop`. */
   start(): void {
-    const { clock, electionTimeoutMs } = this.#parts;
+    const { clock, electionTimeoutMs } = this.#deps;
     if (this.#stopped) return;
     this.#timer = clock.after(electionTimeoutMs, () => void this.#check().then(() => this.start()));
   }
@@ -85,7 +85,7 @@ export class FollowerWatch {
   }
 
   async #check(): Promise<void> {
-    const { clock, electionTimeoutMs, logger, status } = this.#parts;
+    const { clock, electionTimeoutMs, logger, status } = this.#deps;
     try {
       const raft = await status();
       const logs = raft === undefined ? [] : logsOfMembers(raft, clock.now(), electionTimeoutMs);
@@ -101,7 +101,7 @@ export class FollowerWatch {
   #reportLosses(peers: readonly PeerStatus[]): void {
     const ids = peers.filter(({ wentBack }) => wentBack).map(({ id }) => id);
     for (const server of ids.filter((id) => !this.#wentBack.has(id))) {
-      this.#parts.logger.warn(
+      this.#deps.logger.warn(
         { server },
         'a member has lost entries that it had acknowledged, and gets them again',
       );
@@ -110,7 +110,7 @@ export class FollowerWatch {
   }
 
   #report({ id: server, followedMs, lag, problem }: MemberLog): void {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     const before = this.#warned.get(server) ?? '';
     if (problem === before) return;
     if (problem === '') {

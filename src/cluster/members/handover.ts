@@ -10,8 +10,8 @@ import { handOverVote } from './role-handover.ts';
 /** The part of --stop-timeout that the handover may take. */
 const HANDOVER_SHARE = 0.5;
 
-/** The parts that `handOver` works with. */
-export interface HandoverParts {
+/** The dependencies of `handOver`. */
+export interface HandoverDependencies {
   readonly config: Config;
   readonly self: ServerId;
   readonly consensus: Pick<Consensus, 'latest' | 'transfer'>;
@@ -25,13 +25,13 @@ export interface HandoverParts {
  * Before this server stops: gives its leadership and its vote to other servers. So the cluster does not have to notice the
  * loss of its leader first. Resolves to whether the cluster has other voters. Failures are only logged.
  */
-export async function handOver(parts: HandoverParts): Promise<boolean> {
-  const { config, consensus, dial, logger, self } = parts;
+export async function handOver(deps: HandoverDependencies): Promise<boolean> {
+  const { config, consensus, dial, logger, self } = deps;
   const { configuration, state } = consensus.latest;
   const { servers } = configuration;
   if (!servers.some(({ id, role }) => id !== self && role === 'voter')) return false;
   const signal = AbortSignal.timeout(HANDOVER_SHARE * config.stopTimeout);
-  if (state === 'leader') await handOverLeadership(parts, signal);
+  if (state === 'leader') await handOverLeadership(deps, signal);
   if (config.roleManagement) {
     await handOverVote({ self, servers, dial, signal, logger });
   }
@@ -40,7 +40,7 @@ export async function handOver(parts: HandoverParts): Promise<boolean> {
 
 /** Resolves when this server knows the new leader. */
 async function handOverLeadership(
-  { consensus, logger, place }: HandoverParts,
+  { consensus, logger, place }: HandoverDependencies,
   signal: AbortSignal,
 ): Promise<void> {
   try {

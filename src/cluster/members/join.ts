@@ -11,8 +11,8 @@ const ATTEMPT_TIMEOUT_MS = 15_000;
 /** The pause after a failed attempt. Attempts often fail because another server joins at the same time. */
 const PAUSE_MS = 250;
 
-/** The parts that `joinCluster` works with. */
-export interface JoinParts {
+/** The dependencies of `joinCluster`. */
+export interface JoinDependencies {
   readonly identity: Identity;
   /** Other servers of the cluster. */
   readonly servers: readonly string[];
@@ -29,16 +29,16 @@ export interface JoinParts {
  * Adds this server to a cluster, or tells the cluster its new address. A new member is a spare, and the leader gives it another role
  * later. Tries again until the cluster knows this server or `signal` is aborted, because the other servers may start later.
  */
-export async function joinCluster(parts: JoinParts, signal: AbortSignal): Promise<void> {
+export async function joinCluster(deps: JoinDependencies, signal: AbortSignal): Promise<void> {
   const over = new AbortController();
   const ended = AbortSignal.any([signal, over.signal]);
-  await Promise.race([askLeader(parts, ended), moveAsLeader(parts, ended)]);
+  await Promise.race([askLeader(deps, ended), moveAsLeader(deps, ended)]);
   over.abort();
 }
 
 /** All members may have moved at once. The first one that leads then has nobody to tell, and changes its address itself. */
-async function moveAsLeader(parts: JoinParts, signal: AbortSignal): Promise<void> {
-  const { consensus, identity, logger, place } = parts;
+async function moveAsLeader(deps: JoinDependencies, signal: AbortSignal): Promise<void> {
+  const { consensus, identity, logger, place } = deps;
   for (;;) {
     await place.until(({ ready }) => ready || signal.aborted);
     if (signal.aborted) return;
@@ -54,7 +54,7 @@ async function moveAsLeader(parts: JoinParts, signal: AbortSignal): Promise<void
 }
 
 async function askLeader(
-  { dial, identity: self, logger, refused, servers }: JoinParts,
+  { dial, identity: self, logger, refused, servers }: JoinDependencies,
   signal: AbortSignal,
 ): Promise<void> {
   const cluster = new Cluster(servers, dial);

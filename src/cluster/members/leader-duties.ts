@@ -9,7 +9,7 @@ import type { RaftThread } from '../raft-thread/raft-thread.ts';
 import { findPage } from '../scrub/lost-pages.ts';
 import { Repairs } from '../scrub/repairs.ts';
 import { Scrub } from '../scrub/scrub.ts';
-import { DataComparison, type DataComparisonParts } from './data-comparison.ts';
+import { DataComparison, type DataComparisonDependencies } from './data-comparison.ts';
 import { DiskHealth } from './disk-health.ts';
 import { FollowerWatch } from './follower-watch.ts';
 import { MemberFormats } from './member-formats.ts';
@@ -19,18 +19,18 @@ import { UnfitLeader } from './unfit-leader.ts';
 /** How long a member may take to tell its version. */
 const REPORT_TIMEOUT_MS = 2000;
 
-/** The parts that `LeaderDuties` works with. */
-export interface LeaderDutiesParts {
+/** The dependencies of `LeaderDuties`. */
+export interface LeaderDutiesDependencies {
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
   readonly describeSelf: () => MemberDescription;
   /** Connects to other servers. */
   readonly dial: Dial;
-  readonly directory: DataComparisonParts['directory'] & { readonly path: string };
-  readonly fatal: DataComparisonParts['fatal'];
+  readonly directory: DataComparisonDependencies['directory'] & { readonly path: string };
+  readonly fatal: DataComparisonDependencies['fatal'];
   /** The databases. */
-  readonly machine: DataComparisonParts['machine'] & {
+  readonly machine: DataComparisonDependencies['machine'] & {
     readonly stopped: string | undefined;
     onApplied: ((index: Index) => void) | undefined;
   };
@@ -54,8 +54,8 @@ export class LeaderDuties {
   readonly comparison: DataComparison;
   readonly scrub: Scrub;
 
-  constructor(parts: LeaderDutiesParts) {
-    const { config, self, raft, describeSelf, dial, logger, machine, store } = parts;
+  constructor(deps: LeaderDutiesDependencies) {
+    const { config, self, raft, describeSelf, dial, logger, machine, store } = deps;
     const timeoutMs = electionTimeoutMs(config);
     const common = {
       clock: nodeClock,
@@ -93,19 +93,20 @@ export class LeaderDuties {
       },
     });
     this.comparison = new DataComparison({
-      ...parts,
+      ...deps,
       onStopped: () => this.#unfitLeader.placeChanged(),
     });
     const members = (): readonly Server[] => raft.consensus.latest.configuration.servers;
     this.scrub = new Scrub({
-      directory: parts.directory.path,
+      directory: deps.directory.path,
       intervalMs: config.scrubInterval,
       repairs: new Repairs({
         findPage: (page) => findPage({ dial, members, self }, page),
         repair: (damage, page) => raft.repair(damage, page),
         logger,
       }),
-      ...{ clock: nodeClock, logger },
+      clock: nodeClock,
+      logger,
     });
     machine.onApplied = (index) => this.comparison.applied(index);
     raft.onRescued = () => this.scrub.hurry();

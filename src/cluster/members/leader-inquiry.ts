@@ -6,8 +6,8 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 
-/** The parts that `LeaderInquiry` works with. */
-export interface LeaderInquiryParts {
+/** The dependencies of `LeaderInquiry`. */
+export interface LeaderInquiryDependencies {
   readonly self: ServerId;
   readonly consensus: Pick<Consensus, 'latest'>;
   readonly clock: Clock;
@@ -29,18 +29,18 @@ const KEPT_MS = 250;
  * does a leader that was demoted, to tell its clients which server leads now.
  */
 export class LeaderInquiry {
-  readonly #parts: LeaderInquiryParts;
+  readonly #deps: LeaderInquiryDependencies;
   #search: Promise<Leader | undefined> | undefined;
   /** Until when the result of the last search is used. Infinity while a search is under way. */
   #keptUntil = 0;
 
-  constructor(parts: LeaderInquiryParts) {
-    this.#parts = parts;
+  constructor(deps: LeaderInquiryDependencies) {
+    this.#deps = deps;
   }
 
   /** Resolves to the leader, or to undefined when no voter names one. Calls at the same time share one search. */
   findLeader(): Promise<Leader | undefined> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     if (this.#search !== undefined && clock.now() < this.#keptUntil) return this.#search;
     this.#keptUntil = Number.POSITIVE_INFINITY;
     this.#search = this.#ask().finally(() => {
@@ -50,7 +50,7 @@ export class LeaderInquiry {
   }
 
   async #ask(): Promise<Leader | undefined> {
-    const { consensus, dial, self, signal } = this.#parts;
+    const { consensus, dial, self, signal } = this.#deps;
     const { servers } = consensus.latest.configuration;
     const voters = servers.filter(({ id, role }) => role === 'voter' && id !== self);
     const found = new AbortController();

@@ -6,8 +6,8 @@ import type { Configuration } from '../../raft/types.ts';
 /** How often members are asked again that did not answer, or have an older version. */
 const INTERVAL_MS = 10_000;
 
-/** The parts that `MemberFormats` works with. */
-export interface MemberFormatsParts {
+/** The dependencies of `MemberFormats`. */
+export interface MemberFormatsDependencies {
   readonly self: ServerId;
   readonly clock: Clock;
   /** The newest configuration of this server's log. */
@@ -23,22 +23,22 @@ export interface MemberFormatsParts {
  * the answers: the next leader then knows them although a member may be away.
  */
 export class MemberFormats {
-  readonly #parts: MemberFormatsParts;
+  readonly #deps: MemberFormatsDependencies;
   /** Members that know all formats. */
   readonly #able = new Set<ServerId>();
   readonly #asking = new Set<ServerId>();
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: MemberFormatsParts) {
-    this.#parts = parts;
-    this.#able.add(parts.self);
+  constructor(deps: MemberFormatsDependencies) {
+    this.#deps = deps;
+    this.#able.add(deps.self);
   }
 
   /** Works until `stop`. */
   start(): void {
     this.placeChanged();
-    this.#timer = this.#parts.clock.after(INTERVAL_MS, () => this.start());
+    this.#timer = this.#deps.clock.after(INTERVAL_MS, () => this.start());
   }
 
   stop(): void {
@@ -49,16 +49,16 @@ export class MemberFormats {
   /** Call this when the members may have changed. */
   placeChanged(): void {
     if (this.#stopped) return;
-    const { servers } = this.#parts.configuration();
+    const { servers } = this.#deps.configuration();
     const unknown = servers.filter(({ id }) => !this.#able.has(id));
-    this.#parts.onAnswer(servers.length > 0 && unknown.length === 0);
+    this.#deps.onAnswer(servers.length > 0 && unknown.length === 0);
     for (const { address, id } of unknown) if (!this.#asking.has(id)) void this.#ask(id, address);
   }
 
   async #ask(id: ServerId, address: string): Promise<void> {
     this.#asking.add(id);
     try {
-      const { formats = 0, id: found } = await this.#parts.report(address);
+      const { formats = 0, id: found } = await this.#deps.report(address);
       if (found === id && formats >= knownFormats) this.#able.add(id);
     } catch {
       // It is asked again later.

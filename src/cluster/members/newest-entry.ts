@@ -7,8 +7,8 @@ import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { EntryName } from '../../protocol/log.ts';
 
-/** The parts that `NewestEntryQuestions` works with. */
-export interface NewestEntryParts {
+/** The dependencies of `NewestEntryQuestions`. */
+export interface NewestEntryDependencies {
   readonly consensus: Pick<Consensus, 'latest'>;
   /** Connects to other servers. */
   readonly dial: Dial;
@@ -25,19 +25,19 @@ const MAX_ANSWER_BYTES = 4096;
 
 /** Asks the leader for its newest entry, over a connection that stays open. */
 export class NewestEntryQuestions {
-  readonly #parts: NewestEntryParts;
+  readonly #deps: NewestEntryDependencies;
   #link: { readonly leader: ServerId; readonly connection: Connection; busy: boolean } | undefined;
 
   #refusal: { readonly leader: ServerId; readonly until: number } | undefined;
 
-  constructor(parts: NewestEntryParts) {
-    this.#parts = parts;
-    parts.signal.addEventListener('abort', () => this.#link?.connection.close());
+  constructor(deps: NewestEntryDependencies) {
+    this.#deps = deps;
+    deps.signal.addEventListener('abort', () => this.#link?.connection.close());
   }
 
   /** Resolves to the entry. A question without an answer ends with the next one. @throws DqliteError `notLeader` */
   async ask(): Promise<EntryName> {
-    const { leader } = this.#parts.consensus.latest;
+    const { leader } = this.#deps.consensus.latest;
     if (leader === undefined || this.#hasRefused(leader)) throw DqliteError.of('notLeader');
     try {
       const link = await this.#linkTo(leader);
@@ -61,7 +61,7 @@ export class NewestEntryQuestions {
   }
 
   async #linkTo({ address, id }: Leader) {
-    const { dial, signal } = this.#parts;
+    const { dial, signal } = this.#deps;
     const present = this.#link;
     if (present?.leader === id && !present.busy && !present.connection.closed) return present;
     present?.connection.close();

@@ -14,7 +14,7 @@ import type { DataDirectory } from '../../storage/directory/directory.ts';
 export type PortProtection = 'TLS' | 'TLS or plain text' | 'this machine' | 'nobody checked';
 
 /** What `protectPort` works with. */
-export interface PortProtectionParts {
+export interface PortProtectionDependencies {
   readonly config: Config;
   /** Where this server listens. */
   readonly listen: string;
@@ -32,8 +32,8 @@ const solutions =
  * plain text goes on with a warning, so that an update does not stop it.
  * @throws StartFailure that names the solutions
  */
-export async function protectPort(parts: PortProtectionParts): Promise<PortProtection> {
-  const { config, directory, isNew, listen, logger } = parts;
+export async function protectPort(deps: PortProtectionDependencies): Promise<PortProtection> {
+  const { config, directory, isNew, listen, logger } = deps;
   if (tlsFilesOf(config) !== undefined) {
     if (config.tls === 'optional') return 'TLS or plain text';
     await directory.markTls();

@@ -5,8 +5,8 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Server } from '../../protocol/log.ts';
 
-/** The parts that `handOverVote` works with. */
-export interface RoleHandoverParts {
+/** The dependencies of `handOverVote`. */
+export interface RoleHandoverDependencies {
   readonly self: ServerId;
   readonly servers: readonly Server[];
   /** Connects to other servers. */
@@ -24,12 +24,12 @@ const DESCRIBE_TIMEOUT_MS = 1000;
  *
  * Hand over leadership first. Failures are only logged: then the leader replaces the voter later.
  */
-export async function handOverVote(parts: RoleHandoverParts): Promise<void> {
-  const { dial, logger, self, servers, signal } = parts;
+export async function handOverVote(deps: RoleHandoverDependencies): Promise<void> {
+  const { dial, logger, self, servers, signal } = deps;
   const own = servers.find(({ id }) => id === self);
   const standbys = servers.filter(({ role }) => role === 'standby');
   if (own?.role !== 'voter' || standbys.length === 0) return;
-  const successor = await bestOf(standbys, parts);
+  const successor = await bestOf(standbys, deps);
   if (successor === undefined) return;
   const cluster = new Cluster(
     servers.filter(({ id }) => id !== self).map(({ address }) => address),
@@ -49,7 +49,7 @@ export async function handOverVote(parts: RoleHandoverParts): Promise<void> {
 
 async function bestOf(
   standbys: readonly Server[],
-  { dial, signal }: RoleHandoverParts,
+  { dial, signal }: RoleHandoverDependencies,
 ): Promise<Server | undefined> {
   const attempt = AbortSignal.any([signal, AbortSignal.timeout(DESCRIBE_TIMEOUT_MS)]);
   const answers = await Promise.all(

@@ -19,8 +19,8 @@ export interface MemberDescription {
   readonly weight: bigint;
 }
 
-/** The parts that `RoleManager` works with. */
-export interface RoleManagerParts {
+/** The dependencies of `RoleManager`. */
+export interface RoleManagerDependencies {
   readonly self: ServerId;
   readonly targets: RoleTargets;
   /** How often the members are checked. */
@@ -62,7 +62,7 @@ interface Poll {
  * and makes one change after the other.
  */
 export class RoleManager {
-  readonly #parts: RoleManagerParts;
+  readonly #deps: RoleManagerDependencies;
   readonly #polls = new Map<ServerId, Poll>();
   #stopped = false;
   #woken = false;
@@ -70,8 +70,8 @@ export class RoleManager {
   /** The last change that was not made because it is not safe. It is logged only once. */
   #withheld = '';
 
-  constructor(parts: RoleManagerParts) {
-    this.#parts = parts;
+  constructor(deps: RoleManagerDependencies) {
+    this.#deps = deps;
   }
 
   /** Runs until `stop`. Never rejects. */
@@ -94,18 +94,18 @@ export class RoleManager {
   }
 
   #leads(): boolean {
-    const { state, ready, transferring } = this.#parts.consensus.latest;
+    const { state, ready, transferring } = this.#deps.consensus.latest;
     return !this.#stopped && state === 'leader' && ready && !transferring;
   }
 
   /** Asks all members, and makes at most one change. Returns true when another change may follow at once. */
   async #round(): Promise<boolean> {
-    const { consensus, logger, self, targets } = this.#parts;
+    const { consensus, logger, self, targets } = this.#deps;
     const { servers } = consensus.latest.configuration;
     this.#forgetOthersThan(servers);
     try {
       await Promise.all(servers.map((server) => this.#poll(server)));
-      const raft = await this.#parts.status();
+      const raft = await this.#deps.status();
       if (raft === undefined || !this.#leads()) return false;
       const members = raft.configuration.servers.map((server) => this.#view(server, raft));
       const change = nextRoleChange(members, self, targets);
@@ -117,7 +117,7 @@ export class RoleManager {
   }
 
   async #make(change: RoleChange): Promise<boolean> {
-    const { clock, consensus, logger } = this.#parts;
+    const { clock, consensus, logger } = this.#deps;
     const { member, role, because, quorum, safe } = change;
     const { id, address, role: before } = member;
     const fields = { server: id, address, from: before, to: role, because, quorum };
@@ -146,7 +146,7 @@ export class RoleManager {
   }
 
   async #forget(members: readonly MemberView[]): Promise<boolean> {
-    const { consensus, forgetAfterMs, logger } = this.#parts;
+    const { consensus, forgetAfterMs, logger } = this.#deps;
     const member = forgetAfterMs === 0 ? undefined : memberToForget(members, forgetAfterMs);
     if (member === undefined) return false;
     const fields = { server: member.id, address: member.address, silentMs: member.silentMs };
@@ -162,7 +162,7 @@ export class RoleManager {
   }
 
   #view(server: Server, raft: RaftStatus): MemberView {
-    const { clock, consensus, electionTimeoutMs, intervalMs, self } = this.#parts;
+    const { clock, consensus, electionTimeoutMs, intervalMs, self } = this.#deps;
     const now = clock.now();
     const poll = this.#polls.get(server.id);
     const { failureDomain, weight } = poll?.description ?? { failureDomain: 0n, weight: 0n };
@@ -188,7 +188,7 @@ export class RoleManager {
   }
 
   async #poll({ id, address }: Server): Promise<void> {
-    const { clock, describe, describeSelf, self } = this.#parts;
+    const { clock, describe, describeSelf, self } = this.#deps;
     const poll = this.#polls.get(id) ?? newPoll();
     this.#polls.set(id, poll);
     const startedAt = clock.now();
@@ -212,7 +212,7 @@ export class RoleManager {
   async #pause(): Promise<void> {
     if (!this.#woken && !this.#stopped) {
       await new Promise<void>((resolve) => {
-        const timer = this.#parts.clock.after(this.#parts.intervalMs, resolve);
+        const timer = this.#deps.clock.after(this.#deps.intervalMs, resolve);
         this.#wake = () => {
           timer.cancel();
           resolve();

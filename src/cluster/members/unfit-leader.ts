@@ -3,8 +3,8 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 
-/** The parts that `UnfitLeader` works with. */
-export interface UnfitLeaderParts {
+/** The dependencies of `UnfitLeader`. */
+export interface UnfitLeaderDependencies {
   readonly consensus: Pick<Consensus, 'latest' | 'transfer'>;
   /** Why this server serves no databases. Undefined: it does. */
   readonly stoppedBecause: () => string | undefined;
@@ -21,13 +21,13 @@ const RETRY_AFTER_MS = 10_000;
  * it is.
  */
 export class UnfitLeader {
-  readonly #parts: UnfitLeaderParts;
+  readonly #deps: UnfitLeaderDependencies;
   #handingOver = false;
   #retry: Timer | undefined;
   #stopped = false;
 
-  constructor(parts: UnfitLeaderParts) {
-    this.#parts = parts;
+  constructor(deps: UnfitLeaderDependencies) {
+    this.#deps = deps;
   }
 
   /**
@@ -35,7 +35,7 @@ export class UnfitLeader {
    * returns. So writes wait for the new leader, and none is refused.
    */
   placeChanged(): void {
-    const { consensus, stoppedBecause } = this.#parts;
+    const { consensus, stoppedBecause } = this.#deps;
     const { ready, shouldHandOver, state, transferring } = consensus.latest;
     const servesNothing = state === 'leader' && stoppedBecause() !== undefined;
     const isUnfit = servesNothing || (shouldHandOver && ready);
@@ -51,7 +51,7 @@ export class UnfitLeader {
   }
 
   async #handOver(why: string): Promise<void> {
-    const { clock, consensus, logger } = this.#parts;
+    const { clock, consensus, logger } = this.#deps;
     this.#handingOver = true;
     logger.warn({}, why);
     try {

@@ -6,8 +6,8 @@ import { type Introduction, mayBeAt } from './introduction.ts';
 import type { PeerLimits } from './peer-limits.ts';
 import { inTime, type PeerQuestions } from './peer-questions.ts';
 
-/** The parts that `MovedMembers` works with. */
-export interface MovedMembersParts {
+/** The dependencies of `MovedMembers`. */
+export interface MovedMembersDependencies {
   readonly self: Sender;
   /** The servers that --cluster or --join names at present. */
   readonly listed: () => Promise<readonly string[]>;
@@ -25,7 +25,7 @@ export interface MovedMembersParts {
 export class MovedMembers {
   /** The name of the cluster. Undefined until it is known. */
   cluster: string | undefined;
-  readonly #parts: MovedMembersParts;
+  readonly #deps: MovedMembersDependencies;
   /** `to` holds as long as the configuration has the address `from`. */
   readonly #moved = new Map<ServerId, { readonly from: string; readonly to: string }>();
   #members: readonly Server[] = [];
@@ -33,8 +33,8 @@ export class MovedMembers {
   #searching = false;
   #closed = false;
 
-  constructor(parts: MovedMembersParts) {
-    this.#parts = parts;
+  constructor(deps: MovedMembersDependencies) {
+    this.#deps = deps;
   }
 
   /** The address at which a member answers. @param address its address in the configuration */
@@ -74,7 +74,7 @@ export class MovedMembers {
 
   /** Whether the member answers at its address in the configuration, or a process that listens there is too slow to say who it is. */
   async #mayRun({ address, id }: Server): Promise<boolean> {
-    const { clock, limits, questions } = this.#parts;
+    const { clock, limits, questions } = this.#deps;
     const askedAt = clock.now();
     const there = await this.#ask(address);
     if (there !== undefined) return there.id === id && there.address === address;
@@ -107,7 +107,7 @@ export class MovedMembers {
 
   /** Whether this server should have a leader, and has none. The leader does not talk to spares. */
   #isLost(): boolean {
-    const { id } = this.#parts.self;
+    const { id } = this.#deps.self;
     const { role = 'spare' } = this.#members.find((member) => member.id === id) ?? {};
     return !this.#closed && !this.#isLed && role !== 'spare' && this.cluster !== undefined;
   }
@@ -115,7 +115,7 @@ export class MovedMembers {
   async #search(): Promise<void> {
     if (this.#searching) return;
     this.#searching = true;
-    const { clock, limits, listed, self } = this.#parts;
+    const { clock, limits, listed, self } = this.#deps;
     while (this.#isLost()) {
       await new Promise<void>((resolve) => void clock.after(limits.searchIntervalMs, resolve));
       if (!this.#isLost()) break;
@@ -127,14 +127,14 @@ export class MovedMembers {
 
   async #look(address: string): Promise<void> {
     const found = await this.#ask(address);
-    if (found === undefined || found.id === this.#parts.self.id) return;
+    if (found === undefined || found.id === this.#deps.self.id) return;
     const member = this.#members.find(({ id }) => id === found.id);
     const isThere = member?.address === found.address && found.cluster === this.cluster;
     if (isThere || (await this.hasMoved(found))) this.found(found.id, found.address);
   }
 
   #ask(address: string): Promise<Introduction | undefined> {
-    const { clock, limits, questions } = this.#parts;
+    const { clock, limits, questions } = this.#deps;
     return inTime(clock, limits.askTimeoutMs, (signal) => questions.identity(address, signal));
   }
 }

@@ -18,8 +18,8 @@ export interface Newcomer {
   readonly leftover: Buffer;
 }
 
-/** The parts that `PeerAdmission` works with. */
-export interface AdmissionParts {
+/** The dependencies of `PeerAdmission`. */
+export interface AdmissionDependencies {
   readonly self: Sender;
   /** Addresses of servers that this server was told to join. */
   readonly join: readonly string[];
@@ -47,7 +47,7 @@ const never = Number.NEGATIVE_INFINITY as Instant;
  *    this server asks the newcomer itself for its members. A server that waits to be added does so at once.
  */
 export class PeerAdmission {
-  readonly #parts: AdmissionParts;
+  readonly #deps: AdmissionDependencies;
   /** Undefined until the log is loaded. */
   #place: Transition | undefined;
   /**
@@ -63,14 +63,14 @@ export class PeerAdmission {
   /** Since when no known member names a leader. */
   #noLeaderSince: Instant | undefined;
 
-  constructor(parts: AdmissionParts) {
-    this.#parts = parts;
+  constructor(deps: AdmissionDependencies) {
+    this.#deps = deps;
   }
 
   /** Decides about a newcomer, at once or after questions to other servers. Calls `admit` or `refused`. */
   arrived(newcomer: Newcomer): void {
     const { id } = newcomer.sender;
-    if (id === 0n || id === this.#parts.self.id) {
+    if (id === 0n || id === this.#deps.self.id) {
       this.#refuse(newcomer, 'it sent the id 0, or the id of this server');
       return;
     }
@@ -81,7 +81,7 @@ export class PeerAdmission {
     this.#waiting.get(id)?.stream.destroy();
     this.#waiting.delete(id);
     const [oldest] = this.#waiting.values();
-    if (oldest !== undefined && this.#waiting.size >= this.#parts.limits.strangers) {
+    if (oldest !== undefined && this.#waiting.size >= this.#deps.limits.strangers) {
       this.#refuse(oldest, 'too many unknown servers wait');
     }
     this.#waiting.set(id, newcomer);
@@ -131,13 +131,13 @@ export class PeerAdmission {
       return;
     }
     this.#forget(newcomer);
-    this.#parts.admit(newcomer, address);
+    this.#deps.admit(newcomer, address);
   }
 
   #refuse(newcomer: Newcomer, why: string): void {
     this.#forget(newcomer);
     newcomer.stream.destroy();
-    this.#parts.refused(newcomer.sender, why);
+    this.#deps.refused(newcomer.sender, why);
   }
 
   #forget(newcomer: Newcomer): void {
@@ -159,7 +159,7 @@ export class PeerAdmission {
 
   /** Limits how often this server asks, however many unknown servers connect. */
   async #untilNextRound(): Promise<void> {
-    const { clock, limits } = this.#parts;
+    const { clock, limits } = this.#deps;
     const waitMs = this.#askedAt + limits.askIntervalMs - clock.now();
     if (waitMs > 0) await new Promise<void>((resolve) => void clock.after(waitMs, resolve));
     this.#askedAt = clock.now();
@@ -179,7 +179,7 @@ export class PeerAdmission {
       return;
     }
     this.#noLeaderSince = undefined;
-    const leader = leaders.find((one) => one !== undefined && one.id !== this.#parts.self.id);
+    const leader = leaders.find((one) => one !== undefined && one.id !== this.#deps.self.id);
     const members = leader && (await this.#question('members', leader.address));
     if (members === undefined) return;
     this.#learn(members);
@@ -200,7 +200,7 @@ export class PeerAdmission {
   /** Remembers the members that another server names, and decides about newcomers with them. */
   #learn(members: readonly Sender[]): void {
     // A list without this server comes from another cluster, or this server was removed.
-    if (!members.some(({ id }) => id === this.#parts.self.id)) return;
+    if (!members.some(({ id }) => id === this.#deps.self.id)) return;
     for (const { id, address } of members) this.#named.set(id, address);
     for (const newcomer of [...this.#waiting.values()]) this.#decide(newcomer);
   }
@@ -225,7 +225,7 @@ export class PeerAdmission {
   /** Where the newcomer answers. Undefined when it does not prove that it is a member. */
   async #provenAddress(sender: Introduction): Promise<string | undefined> {
     const { address, cluster, id } = sender;
-    const { moved } = this.#parts;
+    const { moved } = this.#deps;
     if (this.#isKnown(sender) && cluster !== undefined && cluster === moved.cluster) {
       return (await moved.hasMoved(sender)) ? address : undefined;
     }
@@ -242,8 +242,8 @@ export class PeerAdmission {
     const named = members.find((member) => member.id === id)?.address;
     // The list of a member that has just been added is empty.
     if (known !== undefined) return named === known || members.length === 0 ? known : undefined;
-    const self = members.find((member) => member.id === this.#parts.self.id);
-    const here = this.#addressOf(this.#parts.self.id);
+    const self = members.find((member) => member.id === this.#deps.self.id);
+    const here = this.#addressOf(this.#deps.self.id);
     const namesThis = self !== undefined && (here === undefined || here === self.address);
     return namesThis ? named : undefined;
   }
@@ -254,11 +254,11 @@ export class PeerAdmission {
   }
 
   #knowsNoServer(): boolean {
-    return this.#parts.join.length === 0 && this.#place?.configuration.servers.length === 0;
+    return this.#deps.join.length === 0 && this.#place?.configuration.servers.length === 0;
   }
 
   #foundNoLeaderForLong(): boolean {
-    const { clock, limits } = this.#parts;
+    const { clock, limits } = this.#deps;
     return clock.now() - (this.#noLeaderSince ?? clock.now()) >= limits.patienceMs;
   }
 
@@ -268,7 +268,7 @@ export class PeerAdmission {
 
   /** The addresses of all other servers that this server knows. */
   #others(): string[] {
-    const { join, self } = this.#parts;
+    const { join, self } = this.#deps;
     const members = [...(this.#place?.configuration.servers ?? []), ...this.#former.servers];
     const others = members.filter(({ id }) => id !== self.id).map(({ address }) => address);
     return [...new Set([...others, ...join])].filter((address) => address !== self.address);
@@ -279,7 +279,7 @@ export class PeerAdmission {
    * of its own machine. Only servers with local addresses have members with local addresses.
    */
   #mayDial(address: string): boolean {
-    const { self } = this.#parts;
+    const { self } = this.#deps;
     return address !== self.address && (!isLocal(address) || isLocal(self.address));
   }
 
@@ -288,7 +288,7 @@ export class PeerAdmission {
     question: Q,
     address: string,
   ): Promise<Awaited<ReturnType<PeerQuestions[Q]>> | undefined> {
-    const { clock, limits, questions } = this.#parts;
+    const { clock, limits, questions } = this.#deps;
     type Answer = Awaited<ReturnType<PeerQuestions[Q]>>;
     const ask = (signal: AbortSignal) => questions[question](address, signal) as Promise<Answer>;
     return inTime(clock, limits.askTimeoutMs, ask);

@@ -17,8 +17,8 @@ import { type OwnPagesUse, SnapshotAssembly } from '../catch-up/snapshot-assembl
 import type { PeerLimits } from './peer-limits.ts';
 import { SnapshotInflow } from './peer-snapshot-inflow.ts';
 
-/** The parts that all connections from other servers share. */
-export interface ConnectionParts {
+/** The dependencies that all connections from other servers share. */
+export interface ConnectionDependencies {
   readonly limits: PeerLimits;
   readonly clock: Clock;
   readonly store: Pick<RaftStore, 'receiveSnapshot'>;
@@ -54,7 +54,7 @@ const ARRIVING_INTERVAL_MS = 50;
 export class PeerConnection {
   readonly sender: Sender;
   readonly #stream: Readable;
-  readonly #parts: ConnectionParts;
+  readonly #deps: ConnectionDependencies;
   readonly #ended: (error: Error | undefined) => void;
   readonly #framer = new PeerFramer();
   #over = false;
@@ -69,12 +69,12 @@ export class PeerConnection {
   constructor(
     stream: Readable,
     sender: Sender,
-    parts: ConnectionParts,
+    deps: ConnectionDependencies,
     ended: (error: Error | undefined) => void,
   ) {
     this.#stream = stream;
     this.sender = sender;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#ended = ended;
   }
 
@@ -121,7 +121,7 @@ export class PeerConnection {
   #received(chunk: Buffer): void {
     this.#framer.push(chunk);
     this.#goOn();
-    if (this.#framer.bufferedBytes > LONG_BYTES) this.#parts.gathering();
+    if (this.#framer.bufferedBytes > LONG_BYTES) this.#deps.gathering();
   }
 
   /** Handles the messages that have arrived, unless they must wait. Then reads on, or pauses the stream. */
@@ -150,7 +150,7 @@ export class PeerConnection {
   #mayHandle(): boolean {
     if (this.#over || this.#paused || this.#storing) return false;
     const queuedBytes = this.#installing?.inflow?.queuedBytes ?? 0;
-    return queuedBytes < this.#parts.limits.snapshotQueuedBytes;
+    return queuedBytes < this.#deps.limits.snapshotQueuedBytes;
   }
 
   #handle(item: PeerItem): void {
@@ -177,10 +177,10 @@ export class PeerConnection {
         this.#takePages(item);
         return;
       case 'lackingPages':
-        this.#parts.events.lacksPages(this.sender, item);
+        this.#deps.events.lacksPages(this.sender, item);
         return;
       default:
-        this.#parts.events.received(this.sender, item);
+        this.#deps.events.received(this.sender, item);
     }
   }
 
@@ -212,19 +212,19 @@ export class PeerConnection {
   /** Storing a large snapshot may take minutes. Without a sign of life the leader would close the connection. */
   #tellStoring(assembly: SnapshotAssembly): void {
     if (this.#over || this.#installing?.assembly !== assembly) return;
-    this.#parts.answer(this.sender, assembly.signOfLife);
-    this.#parts.clock.after(STORING_INTERVAL_MS, () => this.#tellStoring(assembly));
+    this.#deps.answer(this.sender, assembly.signOfLife);
+    this.#deps.clock.after(STORING_INTERVAL_MS, () => this.#tellStoring(assembly));
   }
 
   #startAssembly(offer: OfferSnapshot): void {
-    const { answer, ownPages } = this.#parts;
+    const { answer, ownPages } = this.#deps;
     const assembly = new SnapshotAssembly(offer, (found) => answer(this.sender, found), ownPages);
     this.#startSnapshot({ header: offer, assembly }, (own) => assembly.content(own));
   }
 
   #startSnapshot(installing: Installing, content: ArrivingContent): void {
     const { header } = installing;
-    const { snapshotBytes } = this.#parts.limits;
+    const { snapshotBytes } = this.#deps.limits;
     if (this.#installing !== undefined) {
       this.#end(new Error('a snapshot in the middle of another one'));
       return;
@@ -242,13 +242,13 @@ export class PeerConnection {
       configuration: header.configuration,
       configurationIndex: header.configurationIndex,
     };
-    this.#parts.store.receiveSnapshot(meta, content).then(
+    this.#deps.store.receiveSnapshot(meta, content).then(
       (snapshot) => {
         if (this.#over) return snapshot.data.release();
         this.#installing = undefined;
         this.#storing = false;
         const message = { kind: 'installSnapshot', term: header.term, snapshot } as const;
-        this.#parts.events.received(this.sender, message);
+        this.#deps.events.received(this.sender, message);
         this.#goOn();
       },
       (error) => this.#end(error as Error),
@@ -257,10 +257,10 @@ export class PeerConnection {
 
   #arriving(installing: Installing | undefined): void {
     if (installing === undefined) return;
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     if (now - this.#arrivingAt < ARRIVING_INTERVAL_MS) return;
     this.#arrivingAt = now;
-    this.#parts.events.snapshotArriving(this.sender, installing.header.term);
+    this.#deps.events.snapshotArriving(this.sender, installing.header.term);
   }
 
   #end(error: Error | undefined): void {

@@ -16,8 +16,8 @@ import type { PeerLimits } from './peer-limits.ts';
 import { PeerOutlet } from './peer-outlet.ts';
 import { PeerQueue } from './peer-queue.ts';
 
-/** The parts that all links of a server share. */
-export interface LinkParts {
+/** The dependencies that all links of a server share. */
+export interface LinkDependencies {
   /** The first bytes on every link: see `introduction`. */
   readonly introduction: (to: ServerId) => Buffer;
   readonly limits: PeerLimits;
@@ -38,7 +38,7 @@ export type LinkState = 'idle' | 'connecting' | 'open' | 'waiting' | 'closed';
  */
 export class PeerLink {
   readonly #id: ServerId;
-  readonly #parts: LinkParts;
+  readonly #deps: LinkDependencies;
   readonly #logger: Logger;
   readonly #queue: PeerQueue;
   #address: string;
@@ -54,12 +54,12 @@ export class PeerLink {
   #streaming: { readonly term: Term; offer?: SnapshotOffer } | undefined;
   #whenDecided: ((outlet: PeerOutlet | undefined) => void)[] = [];
 
-  constructor(id: ServerId, address: string, parts: LinkParts) {
+  constructor(id: ServerId, address: string, deps: LinkDependencies) {
     this.#id = id;
     this.#address = address;
-    this.#parts = parts;
-    this.#queue = new PeerQueue(parts.limits);
-    this.#logger = parts.logger.child({ peer: id });
+    this.#deps = deps;
+    this.#queue = new PeerQueue(deps.limits);
+    this.#logger = deps.logger.child({ peer: id });
   }
 
   get state(): LinkState {
@@ -84,11 +84,11 @@ export class PeerLink {
     if (this.#streaming !== undefined && message.term > this.#streaming.term)
       this.abandonSnapshot();
     if (!this.#queue.push(message)) {
-      this.#parts.unreachable(this.#id);
+      this.#deps.unreachable(this.#id);
       return;
     }
     if (message.kind === 'appendEntries' || message.kind === 'requestVote') {
-      this.#askedAt ??= this.#parts.clock.now();
+      this.#askedAt ??= this.#deps.clock.now();
     }
     if (this.#state === 'idle') this.#connect();
     else this.#flushSoon();
@@ -99,7 +99,7 @@ export class PeerLink {
     const outlet = this.#outlet;
     if (this.#state !== 'open' || outlet === undefined || this.#streaming !== undefined) return;
     if (outlet.writing) return;
-    const batch = this.#queue.take(this.#parts.limits.writeBytes);
+    const batch = this.#queue.take(this.#deps.limits.writeBytes);
     if (batch.length > 0) outlet.write(batch, () => this.flush());
   }
 
@@ -126,8 +126,8 @@ export class PeerLink {
       ));
     this.#streaming = undefined;
     this.#queue.holding = this.#state === 'waiting';
-    const { restoreTimeoutMs, silenceTimeoutMs } = this.#parts.limits;
-    if (whole) this.#askedAt = this.#parts.clock.now() + restoreTimeoutMs - silenceTimeoutMs;
+    const { restoreTimeoutMs, silenceTimeoutMs } = this.#deps.limits;
+    if (whole) this.#askedAt = this.#deps.clock.now() + restoreTimeoutMs - silenceTimeoutMs;
     this.flush();
     return whole;
   }
@@ -164,10 +164,10 @@ export class PeerLink {
    * this link connects again.
    */
   suspect(): void {
-    const age = this.#parts.clock.now() - this.#openedAt;
+    const age = this.#deps.clock.now() - this.#openedAt;
     if (this.#state !== 'open' || this.#streaming !== undefined) return;
     // A new link is left alone. Otherwise each server would connect again because the other does, forever.
-    if (age < 3 * this.#parts.limits.stableAfterMs || this.#outlet === undefined) return;
+    if (age < 3 * this.#deps.limits.stableAfterMs || this.#outlet === undefined) return;
     this.#lost(this.#outlet, new Error('the peer has connected again'));
   }
 
@@ -176,7 +176,7 @@ export class PeerLink {
    * once in a while: two servers whose links break at once must not make each other connect without end.
    */
   hurry(): void {
-    const { clock, limits } = this.#parts;
+    const { clock, limits } = this.#deps;
     const isTooSoon =
       clock.now() - (this.#hurriedAt ?? -limits.stableAfterMs) < limits.stableAfterMs;
     if (this.#state !== 'waiting' || isTooSoon) return;
@@ -199,7 +199,7 @@ export class PeerLink {
   }
 
   #connect(): void {
-    const { dial, limits, clock } = this.#parts;
+    const { dial, limits, clock } = this.#deps;
     this.#state = 'connecting';
     this.#queue.holding = this.#streaming !== undefined;
     this.#timer?.cancel();
@@ -224,10 +224,10 @@ export class PeerLink {
     if (outlet !== this.#outlet) return;
     this.#timer?.cancel();
     this.#state = 'open';
-    this.#openedAt = this.#parts.clock.now();
+    this.#openedAt = this.#deps.clock.now();
     if (this.#askedAt !== undefined) this.#askedAt = this.#openedAt;
     this.#logger.debug({ address: this.#address }, 'connected to peer');
-    const { introduction, limits } = this.#parts;
+    const { introduction, limits } = this.#deps;
     const first = this.#streaming === undefined ? this.#queue.take(limits.writeBytes) : [];
     outlet.write([introduction(this.#id), ...first], () => this.flush());
     this.#decide(outlet);
@@ -236,7 +236,7 @@ export class PeerLink {
   /** The connection broke or could not be opened. Connects again: at once after a stable link, otherwise after a pause. */
   #lost(outlet: PeerOutlet, error: Error): void {
     if (outlet !== this.#outlet) return;
-    const { clock, limits } = this.#parts;
+    const { clock, limits } = this.#deps;
     const wasOpen = this.#state === 'open';
     const wasStable = wasOpen && clock.now() - this.#openedAt >= limits.stableAfterMs;
     this.#timer?.cancel();
@@ -254,11 +254,11 @@ export class PeerLink {
     this.#failures = 0;
     this.#queue.keepNewest();
     this.#connect();
-    this.#parts.unreachable(this.#id);
+    this.#deps.unreachable(this.#id);
   }
 
   #retryLater(error: Error): void {
-    const { clock, limits, random } = this.#parts;
+    const { clock, limits, random } = this.#deps;
     this.#state = 'waiting';
     this.#lastError = error;
     // Servers that start at the same time ask each other who leads, and a peer may listen a moment later. Later, old messages are of no use.
@@ -275,7 +275,7 @@ export class PeerLink {
     this.#timer?.cancel();
     this.#timer = clock.after(delayMs, () => this.#retry());
     this.#decide(undefined);
-    this.#parts.unreachable(this.#id);
+    this.#deps.unreachable(this.#id);
   }
 
   /** Connects again only if messages wait. So this server does not connect to a removed member forever. */
@@ -289,7 +289,7 @@ export class PeerLink {
   #flushSoon(): void {
     if (this.#scheduled || this.#state !== 'open') return;
     this.#scheduled = true;
-    this.#parts.clock.nextTurn(() => {
+    this.#deps.clock.nextTurn(() => {
       this.#scheduled = false;
       this.flush();
     });
@@ -342,10 +342,12 @@ export class PeerLink {
     header: InstallSnapshotHeader,
     data: SnapshotData,
   ): Promise<void> {
-    const { clock, limits, random } = this.#parts;
+    const { clock, limits, random } = this.#deps;
     let sentBytes = 0;
     const offer = new SnapshotOffer({
-      ...{ header, data, clock },
+      header,
+      data,
+      clock,
       offer: random.int(1, 2 ** 31),
       answerTimeoutMs: limits.writeTimeoutMs,
       write: (message) => {

@@ -16,12 +16,12 @@ import { type Newcomer, PeerAdmission } from './peer-admission.ts';
 import { PeerConnection } from './peer-connection.ts';
 import { type Dial, introduction, peerDial } from './peer-dial.ts';
 import type { PeerLimits } from './peer-limits.ts';
-import { type LinkParts, type LinkState, PeerLink } from './peer-link.ts';
+import { type LinkDependencies, type LinkState, PeerLink } from './peer-link.ts';
 import { type PeerQuestions, questionsWith } from './peer-questions.ts';
 import { WarningLimit } from './peer-warnings.ts';
 
-/** The parts that `Peers` works with. */
-export interface PeersParts {
+/** The dependencies of `Peers`. */
+export interface PeersDependencies {
   /** Id and address of this server, for CONNECT. The address is exactly that of the cluster's configuration. */
   readonly self: Sender;
   readonly limits: PeerLimits;
@@ -57,8 +57,8 @@ export interface PeerStatus {
  * opens one, and only writes on it. It reads from the connection that the other server has opened.
  */
 export class Peers implements Transport {
-  readonly #parts: PeersParts;
-  readonly #linkParts: LinkParts;
+  readonly #deps: PeersDependencies;
+  readonly #linkParts: LinkDependencies;
   readonly #warnings: WarningLimit;
   /** Connections to other servers. The link that was used last is at the end. */
   readonly #links = new Map<ServerId, PeerLink>();
@@ -73,26 +73,26 @@ export class Peers implements Transport {
   #paused = false;
   #closed = false;
 
-  constructor(parts: PeersParts) {
-    this.#parts = parts;
-    this.#warnings = new WarningLimit(parts.clock, parts.limits.warningIntervalMs);
+  constructor(deps: PeersDependencies) {
+    this.#deps = deps;
+    this.#warnings = new WarningLimit(deps.clock, deps.limits.warningIntervalMs);
     this.#linkParts = {
       introduction: (id) => {
-        return introduction(parts.self, id, this.#moved.cluster);
+        return introduction(deps.self, id, this.#moved.cluster);
       },
-      limits: parts.limits,
-      clock: parts.clock,
-      random: parts.random,
-      dial: parts.dial ?? peerDial(connectTo),
-      logger: parts.logger,
-      unreachable: (peer) => parts.events.unreachable(peer),
+      limits: deps.limits,
+      clock: deps.clock,
+      random: deps.random,
+      dial: deps.dial ?? peerDial(connectTo),
+      logger: deps.logger,
+      unreachable: (peer) => deps.events.unreachable(peer),
     };
-    const questions = parts.questions ?? questionsWith(connectTo);
-    const { join: cluster, self } = parts;
+    const questions = deps.questions ?? questionsWith(connectTo);
+    const { join: cluster, self } = deps;
     const listed = async () => (await listedServers({ address: self.address, cluster })).entries;
-    this.#moved = new MovedMembers({ ...parts, listed, questions });
+    this.#moved = new MovedMembers({ ...deps, listed, questions });
     this.#admission = new PeerAdmission({
-      ...parts,
+      ...deps,
       questions,
       moved: this.#moved,
       admit: (newcomer, address) => this.#admit(newcomer, address),
@@ -150,7 +150,7 @@ export class Peers implements Transport {
       return `it belongs to cluster ${cluster}, and this server to cluster ${own}`;
     }
     // This server has the address that another one had. A vote for that one must not count here.
-    const { id } = this.#parts.self;
+    const { id } = this.#deps.self;
     const isMeant = meant === undefined || meant === id;
     return isMeant ? undefined : `it wants to reach server ${meant}, and this is server ${id}`;
   }
@@ -221,7 +221,7 @@ export class Peers implements Transport {
 
   #makeRoomForLink(): void {
     const [oldest] = this.#links;
-    if (this.#links.size < this.#parts.limits.links || oldest === undefined) return;
+    if (this.#links.size < this.#deps.limits.links || oldest === undefined) return;
     oldest[1].close();
     this.#links.delete(oldest[0]);
   }
@@ -248,14 +248,14 @@ export class Peers implements Transport {
       if (error !== undefined) {
         this.#warn(sender, error.message, 'closed the connection of a server');
       }
-      if (wasNewest) this.#parts.events.disconnected(id);
+      if (wasNewest) this.#deps.events.disconnected(id);
     });
     this.#inbound.set(id, connection);
     connection.start(leftover, this.#paused);
   }
 
   #connectionParts(): ConstructorParameters<typeof PeerConnection>[2] {
-    const { limits, clock, store, events } = this.#parts;
+    const { limits, clock, store, events } = this.#deps;
     return {
       limits,
       clock,
@@ -288,7 +288,7 @@ export class Peers implements Transport {
     const held = [...this.#inbound.values()].sort((a, b) => b.unfinishedBytes - a.unfinishedBytes);
     let bytes = held.reduce((sum, { unfinishedBytes }) => sum + unfinishedBytes, 0);
     for (const connection of held) {
-      if (bytes <= this.#parts.limits.unfinishedBytes) return;
+      if (bytes <= this.#deps.limits.unfinishedBytes) return;
       if (connection.sender.id === this.#leader) continue;
       bytes -= connection.unfinishedBytes;
       connection.fail(new Error('incomplete messages take too much memory'));
@@ -297,6 +297,6 @@ export class Peers implements Transport {
 
   #warn(sender: Sender, reason: string, message: string, about: bigint = sender.id): void {
     if (!this.#warnings.allows(about)) return;
-    this.#parts.logger.warn({ peer: sender.id, address: sender.address, reason }, message);
+    this.#deps.logger.warn({ peer: sender.id, address: sender.address, reason }, message);
   }
 }

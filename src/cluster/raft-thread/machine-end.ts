@@ -116,7 +116,7 @@ export class MachineEnd {
 
   /** The Raft thread takes no more from other servers while too much is not reported. */
   #reportWithRoom(bytes: number): void {
-    const room = bytes === 0 ? undefined : this.#machine.untilRoom?.();
+    const room = bytes === 0 ? undefined : this.#machine.untilCapacity?.();
     if (room === undefined) this.#reportApplied(bytes);
     else void room.then(() => this.#closed || this.#reportApplied(bytes));
   }

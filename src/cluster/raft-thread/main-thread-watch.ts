@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { ThreadActivity } from '../../native/operating-system.ts';
 
 /** What a watch works with. */
-export interface MainThreadWatchParts {
+export interface MainThreadWatchDependencies {
   readonly clock: Clock;
   /** The main thread hangs when it has not answered for this time. */
   readonly limitMs: number;
@@ -33,7 +33,7 @@ const sleepingShare = 1 / 5;
  * suspended machine or a stopped process is no reason to end the server.
  */
 export class MainThreadWatch {
-  readonly #parts: MainThreadWatchParts;
+  readonly #deps: MainThreadWatchDependencies;
   readonly #everyMs: number;
   #timer: Timer | undefined;
   /** The number of answers when the last question was asked. Undefined: none is open. */
@@ -41,9 +41,9 @@ export class MainThreadWatch {
   #silentMs = 0;
   #before: ThreadActivity | undefined;
 
-  constructor(parts: MainThreadWatchParts) {
-    this.#parts = parts;
-    this.#everyMs = parts.limitMs / looks;
+  constructor(deps: MainThreadWatchDependencies) {
+    this.#deps = deps;
+    this.#everyMs = deps.limitMs / looks;
     this.#wait();
   }
 
@@ -52,11 +52,11 @@ export class MainThreadWatch {
   }
 
   #wait(): void {
-    this.#timer = this.#parts.clock.after(this.#everyMs, () => this.#look());
+    this.#timer = this.#deps.clock.after(this.#everyMs, () => this.#look());
   }
 
   #look(): void {
-    const { activity, answers, ask, hangs, leads, limitMs } = this.#parts;
+    const { activity, answers, ask, hangs, leads, limitMs } = this.#deps;
     const count = answers();
     if (!leads()) this.#answers = undefined;
     else if (count !== this.#answers) {

@@ -1,5 +1,5 @@
 import { unreachable } from '../../base/assert.ts';
-import type { Driver, DriverParts } from '../../raft/driver.ts';
+import type { Driver, DriverDependencies } from '../../raft/driver.ts';
 import type { RaftStore } from '../../raft/ports.ts';
 import { RemoteMachine, RemoteSnapshot } from './remote-machine.ts';
 import type { SharedLease } from './shared-lease.ts';
@@ -16,7 +16,7 @@ export interface RemoteNode {
 }
 
 /** The parts of Raft that are on the main thread. */
-export type RemoteNodeParts = Pick<DriverParts, 'machine' | 'onSettle' | 'onLease'>;
+export type RemoteNodeDependencies = Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease'>;
 
 /** Connects Raft with the state machine on the main thread. */
 export class NodeEnd<Node extends RemoteNode> {
@@ -29,7 +29,7 @@ export class NodeEnd<Node extends RemoteNode> {
   constructor(
     channel: ThreadChannel<FromRaft, ToRaft>,
     lease: SharedLease,
-    createNode: (parts: RemoteNodeParts) => Node,
+    createNode: (deps: RemoteNodeDependencies) => Node,
   ) {
     this.#lender = new SnapshotLender((message, transfer) =>
       channel.post({ type: 'raftSnapshot', message }, transfer),

@@ -30,7 +30,7 @@ import { ThreadRequests } from './thread-requests.ts';
 export type RaftThreadOptions = Omit<RaftThreadData, 'handover' | 'lease' | 'lane' | 'answers'>;
 
 /** What the Raft thread works for. */
-export interface RaftThreadParts {
+export interface RaftThreadDependencies {
   readonly machine: StateMachine;
   /** Called after the machine has heard of a transition. */
   readonly onTransition?: (transition: Transition) => void;
@@ -53,7 +53,7 @@ export class RaftThread {
   readonly proposer: Proposer;
   /** Called when a page came from another server, because the disk has lost it. */
   onRescued: () => void = () => {};
-  readonly #parts: RaftThreadParts;
+  readonly #deps: RaftThreadDependencies;
   readonly #worker: Worker;
   readonly #channel: ThreadChannel<ToRaft, FromRaft>;
   readonly #machineEnd: MachineEnd;
@@ -69,8 +69,11 @@ export class RaftThread {
   #stopped: () => void = () => {};
 
   /** The same as `new RaftThread` and `begin`. */
-  static async start(options: RaftThreadOptions, parts: RaftThreadParts): Promise<RaftThread> {
-    const thread = new RaftThread(options, parts);
+  static async start(
+    options: RaftThreadOptions,
+    deps: RaftThreadDependencies,
+  ): Promise<RaftThread> {
+    const thread = new RaftThread(options, deps);
     try {
       await thread.begin();
       return thread;
@@ -81,8 +84,8 @@ export class RaftThread {
   }
 
   /** Starts the thread. Raft takes no part, and reads no file, until `begin`. */
-  constructor(options: RaftThreadOptions, parts: RaftThreadParts) {
-    this.#parts = parts;
+  constructor(options: RaftThreadOptions, deps: RaftThreadDependencies) {
+    this.#deps = deps;
     const lease = new SharedLease(nodeClock);
     const lane = loadNativeAddon().addon === undefined ? undefined : newLane();
     const data: RaftThreadData = {
@@ -98,9 +101,9 @@ export class RaftThread {
     this.proposer = requests;
     this.consensus = new RaftConsensus({
       self: options.node.self.id,
-      machine: parts.machine,
+      machine: deps.machine,
       requests,
-      onTransition: parts.onTransition,
+      onTransition: deps.onTransition,
     });
     this.#machineEnd = new MachineEnd(this.#channel, requests, this.consensus);
     this.#relay = new RelaySender((message) => this.#channel.post({ type: 'relay', message }));
@@ -171,7 +174,7 @@ export class RaftThread {
     const fields = {
       outcome: page === undefined ? 'no server has it' : 'another server has sent it',
     };
-    this.#parts.logger.warn(fields, 'the disk has lost a page that a request needs');
+    this.#deps.logger.warn(fields, 'the disk has lost a page that a request needs');
     if (page !== undefined) this.onRescued();
     return page;
   }
@@ -232,7 +235,7 @@ export class RaftThread {
     });
     if (await this.#descriptors.works()) return;
     this.#descriptors.close();
-    this.#parts.logger.warn(
+    this.#deps.logger.warn(
       {},
       'connections of other servers cannot change threads here: the main thread relays their bytes',
     );
@@ -255,7 +258,7 @@ export class RaftThread {
         this.#relay.receive(message.message);
         return;
       case 'log':
-        this.#parts.logger[message.level](message.fields, message.message);
+        this.#deps.logger[message.level](message.fields, message.message);
         return;
       case 'status':
         this.#statusRequests.get(message.request)?.resolve(message.status);
@@ -295,7 +298,7 @@ export class RaftThread {
     this.#end();
     this.#stopped();
     if (this.#started === undefined) {
-      this.#parts.fatal(error);
+      this.#deps.fatal(error);
       return;
     }
     const { reject } = this.#started;

@@ -91,11 +91,11 @@ class RaftWorker {
     this.#end = new NodeEnd(
       channel,
       new SharedLease(nodeClock, data.lease),
-      (parts) =>
+      (deps) =>
         new RaftNode(
           { ...data.node, raft },
           {
-            ...parts,
+            ...deps,
             onApplied: (entry) => this.#applied(entry),
             store: awaitingSnapshots(store),
             clock: nodeClock,

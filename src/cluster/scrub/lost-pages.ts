@@ -9,7 +9,7 @@ import type { StoredPage } from '../../storage/scrub/damage.ts';
 const answerMs = 1000;
 
 /** Who is asked for lost pages, and how. */
-export interface LostPagesParts {
+export interface LostPagesDependencies {
   readonly self: ServerId;
   readonly members: () => readonly Server[];
   /** Connects to other servers. */
@@ -21,7 +21,7 @@ export interface LostPagesParts {
  * whatever they have applied of the log. Resolves within a second. Undefined: nobody has it.
  */
 export async function findPage(
-  { dial, members, self }: LostPagesParts,
+  { dial, members, self }: LostPagesDependencies,
   page: StoredPage,
 ): Promise<Uint8Array | undefined> {
   const found = new AbortController();

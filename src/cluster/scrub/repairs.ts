@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Damage, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
 
 /** What `Repairs` works with. */
-export interface RepairsParts {
+export interface RepairsDependencies {
   /** Asks for the right content of a page. Undefined: nobody has it. */
   readonly findPage: (page: StoredPage) => Promise<Uint8Array | undefined>;
   /** See `DiskRaftStore.repair`. */
@@ -18,16 +18,16 @@ const mostLines = 100;
 export class Repairs {
   /** Damaged places that were found since the start of the server. */
   found = 0;
-  readonly #parts: RepairsParts;
+  readonly #deps: RepairsDependencies;
   readonly #known = new Set<string>();
 
-  constructor(parts: RepairsParts) {
-    this.#parts = parts;
+  constructor(deps: RepairsDependencies) {
+    this.#deps = deps;
   }
 
   /** Repairs one place. A part of the work may follow later: a new snapshot, or the next checkpoint. */
   async repair(damage: Damage): Promise<void> {
-    const { findPage, logger, repair } = this.#parts;
+    const { findPage, logger, repair } = this.#deps;
     const { kind, offset, path, what } = damage;
     const place = `${path} ${offset}`;
     if (!this.#known.has(place)) this.found++;

@@ -19,7 +19,7 @@ const againMs = 60_000;
 const mostRepeats = 5;
 
 /** What `Scrub` works with. */
-export interface ScrubParts extends ScrubThreadData {
+export interface ScrubDependencies extends ScrubThreadData {
   /** How often all files are read. 0: never. */
   readonly intervalMs: number;
   readonly repairs: Repairs;
@@ -31,7 +31,7 @@ export interface ScrubParts extends ScrubThreadData {
 export class Scrub {
   /** Pages that came from other servers while requests waited. */
   rescued = 0;
-  readonly #parts: ScrubParts;
+  readonly #deps: ScrubDependencies;
   #isReading = false;
   #timer: Timer | undefined;
   #worker: Worker | undefined;
@@ -39,21 +39,21 @@ export class Scrub {
   #stopped = false;
   #endedMs: number | undefined;
 
-  constructor(parts: ScrubParts) {
-    this.#parts = parts;
+  constructor(deps: ScrubDependencies) {
+    this.#deps = deps;
   }
 
   start(): void {
-    const { intervalMs } = this.#parts;
+    const { intervalMs } = this.#deps;
     if (intervalMs > 0) this.#readIn(Math.min(intervalMs, hour));
   }
 
   /** A request needed a page that the disk has lost. There may be more: reads all files soon. */
   hurry(): void {
     this.rescued++;
-    if (this.#parts.intervalMs === 0 || this.#isReading) return;
+    if (this.#deps.intervalMs === 0 || this.#isReading) return;
     this.#timer?.cancel();
-    this.#readIn(Math.min(hurryMs, this.#parts.intervalMs));
+    this.#readIn(Math.min(hurryMs, this.#deps.intervalMs));
   }
 
   stop(): void {
@@ -64,15 +64,15 @@ export class Scrub {
 
   get status(): ScrubStatus {
     const ageMs = this.#endedMs === undefined ? undefined : performance.now() - this.#endedMs;
-    return { ageMs, damaged: this.#parts.repairs.found, rescued: this.rescued };
+    return { ageMs, damaged: this.#deps.repairs.found, rescued: this.rescued };
   }
 
   #readIn(ms: number): void {
-    this.#timer = this.#parts.clock.after(ms, () => void this.#read());
+    this.#timer = this.#deps.clock.after(ms, () => void this.#read());
   }
 
   async #read(): Promise<void> {
-    const { intervalMs, logger } = this.#parts;
+    const { intervalMs, logger } = this.#deps;
     const beganAt = performance.now();
     this.#isReading = true;
     try {
@@ -92,7 +92,7 @@ export class Scrub {
 
   /** Resolves when everything was read, and what is damaged was repaired as far as possible. */
   async #readAll(): Promise<{ damages: number; readBytes: number }> {
-    const { directory, repairs } = this.#parts;
+    const { directory, repairs } = this.#deps;
     let damages = 0;
     let repairing = Promise.resolve();
     const worker = new Worker(ENTRY, {

@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
-/** The parts that `BusyPoll` works with. */
-export interface BusyPollParts {
+/** The dependencies of `BusyPoll`. */
+export interface BusyPollDependencies {
   readonly clock: Clock;
   /** How long the event loop stays awake after an answer. 0: never. */
   readonly limitMs: number;
@@ -16,7 +16,7 @@ export interface BusyPollParts {
  * `limitMs`: an idle server sleeps.
  */
 export class BusyPoll {
-  readonly #parts: BusyPollParts;
+  readonly #deps: BusyPollDependencies;
   readonly #turn = (): void => this.#turned();
   /** The next turn of the event loop comes without waiting for events. */
   #turning = false;
@@ -25,14 +25,14 @@ export class BusyPoll {
   /** The last request arrived within `limitMs` after an answer. */
   #quick = false;
 
-  constructor(parts: BusyPollParts) {
-    this.#parts = parts;
+  constructor(deps: BusyPollDependencies) {
+    this.#deps = deps;
   }
 
   /** A client gets an answer. */
   answered(): void {
-    if (this.#parts.limitMs === 0) return;
-    this.#answeredAt = this.#parts.clock.now();
+    if (this.#deps.limitMs === 0) return;
+    this.#answeredAt = this.#deps.clock.now();
     if (!this.#turning) this.#turned();
   }
 
@@ -44,7 +44,7 @@ export class BusyPoll {
   }
 
   #turned(): void {
-    const { clock, othersWork } = this.#parts;
+    const { clock, othersWork } = this.#deps;
     // When a request has arrived, the loop may sleep. The answer to the request keeps it awake again.
     this.#turning = this.#quick && !othersWork() && this.#isRecent(this.#answeredAt);
     if (this.#turning) clock.nextTurn(this.#turn);
@@ -52,6 +52,6 @@ export class BusyPoll {
 
   #isRecent(answeredAt: Instant | undefined): boolean {
     if (answeredAt === undefined) return false;
-    return this.#parts.clock.now() - answeredAt < this.#parts.limitMs;
+    return this.#deps.clock.now() - answeredAt < this.#deps.limitMs;
   }
 }

@@ -36,8 +36,8 @@ export type SpeaksOther = (
   first: Buffer,
 ) => Accepted | undefined;
 
-/** The parts that all client connections share. */
-export interface ClientConnectionParts {
+/** The dependencies that all client connections share. */
+export interface ClientConnectionDependencies {
   readonly gateway: Gateway;
   /** Says who a client is, when it has sent its first bytes. */
   readonly identify: (origin: ClientOrigin) => Identity;
@@ -59,10 +59,10 @@ const LAST_ANSWERS_MS = 10_000;
  * bytes, if they are dqlite's protocol.
  */
 export class ClientConnection implements Accepted, GroupMember, Output {
-  readonly #parts: ClientConnectionParts;
+  readonly #deps: ClientConnectionDependencies;
   readonly #origin: ClientOrigin;
   readonly #reading: Reading;
-  readonly #busyPoll: ClientConnectionParts['busyPoll'];
+  readonly #busyPoll: ClientConnectionDependencies['busyPoll'];
   /** Undefined until the client has sent something. */
   #requests: RequestLoop | undefined;
   /** The connection does not speak dqlite's protocol, and goes on as this one. */
@@ -76,10 +76,10 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   readonly #onClose = (): void => this.#requests?.close();
 
   /** @param accepted a socket that was accepted with `pauseOnConnect`. Use `socket` instead of it after this call. */
-  constructor(accepted: Socket, origin: ClientOrigin, parts: ClientConnectionParts) {
-    const { busyPoll, logger } = parts;
-    const startReading = origin.tls === undefined ? parts.startReading : readTls;
-    this.#parts = parts;
+  constructor(accepted: Socket, origin: ClientOrigin, deps: ClientConnectionDependencies) {
+    const { busyPoll, logger } = deps;
+    const startReading = origin.tls === undefined ? deps.startReading : readTls;
+    this.#deps = deps;
     this.#origin = origin;
     this.#busyPoll = busyPoll;
     this.#reading = startReading(accepted, (bytes) => {
@@ -118,7 +118,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
 
   write(bytes: Uint8Array): boolean {
     this.sendWaiting();
-    if (!this.#parts.answerGroup.add(this, bytes.length)) return this.#send(bytes);
+    if (!this.#deps.answerGroup.add(this, bytes.length)) return this.#send(bytes);
     this.#waiting = bytes;
     return false;
   }
@@ -140,7 +140,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
 
   readNow(): Buffer | undefined {
     // A long statement blocks the event loop. The answers to other clients must not wait for its end.
-    this.#parts.answerGroup.send();
+    this.#deps.answerGroup.send();
     return this.#reading.readNow();
   }
 
@@ -175,7 +175,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   }
 
   becomePeer(peer: RequestOf<'connect'>, rest: Buffer): void {
-    this.#parts.adoptPeer(this.#release(), peer, rest, this.#origin);
+    this.#deps.adoptPeer(this.#release(), peer, rest, this.#origin);
   }
 
   /** The first bytes have arrived. Undefined: the client is refused, or the connection has a new owner. */
@@ -183,13 +183,13 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     if (this.#refused) return undefined;
     const protocol = spokenProtocol(first);
     if (protocol === 'dqlite') {
-      const refusal = this.#parts.refusalOf(this.#origin);
+      const refusal = this.#deps.refusalOf(this.#origin);
       if (refusal !== undefined) return this.#refuse(refusal);
-      this.#requests = this.#parts.gateway.accept(this, this.#parts.identify(this.#origin));
+      this.#requests = this.#deps.gateway.accept(this, this.#deps.identify(this.#origin));
       this.#requests.session.trace?.connected(this.client);
       return this.#requests;
     }
-    this.#successor = this.#parts.speaksOther(this.#release(), protocol, this.#origin, first);
+    this.#successor = this.#deps.speaksOther(this.#release(), protocol, this.#origin, first);
     return undefined;
   }
 

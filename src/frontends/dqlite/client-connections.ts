@@ -1,32 +1,32 @@
 import type { Socket } from 'node:net';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { AnswerGroup } from './answer-group.ts';
-import { ClientConnection, type ClientConnectionParts } from './client-connection.ts';
+import { ClientConnection, type ClientConnectionDependencies } from './client-connection.ts';
 import { type ClientOrigin, originOf } from './client-origin.ts';
-import { OtherProtocols, type OtherProtocolsParts } from './other-protocols.ts';
+import { OtherProtocols, type OtherProtocolsDependencies } from './other-protocols.ts';
 
 /** How often `ClientConnections` checks whether clients are still busy. */
 const POLL_MS = 10;
 /** Clients count as quiet when they have sent nothing for this time. */
 const QUIET_MS = 100;
 
-/** The parts that `ClientConnections` works with. */
-export type ClientConnectionsParts = Omit<
-  ClientConnectionParts,
+/** The dependencies of `ClientConnections`. */
+export type ClientConnectionsDependencies = Omit<
+  ClientConnectionDependencies,
   'answerGroup' | 'refusalOf' | 'speaksOther'
 > &
-  Omit<OtherProtocolsParts, 'accept'>;
+  Omit<OtherProtocolsDependencies, 'accept'>;
 
 /** The open connections of this server, and what happens to them when the server stops. */
 export class ClientConnections {
-  readonly #parts: ClientConnectionParts;
+  readonly #deps: ClientConnectionDependencies;
   readonly #open = new Set<ClientConnection>();
 
-  constructor(parts: ClientConnectionsParts) {
+  constructor(deps: ClientConnectionsDependencies) {
     const accept = (socket: Socket, origin: ClientOrigin) => this.accept(socket, origin);
-    const others = new OtherProtocols({ ...parts, accept });
-    this.#parts = {
-      ...parts,
+    const others = new OtherProtocols({ ...deps, accept });
+    this.#deps = {
+      ...deps,
       answerGroup: new AnswerGroup(nodeClock),
       refusalOf: (origin) => others.refusalOf(origin),
       speaksOther: (...connection) => others.serve(...connection),
@@ -35,7 +35,7 @@ export class ClientConnections {
 
   /** Serves a socket that was accepted with `pauseOnConnect`. */
   accept(accepted: Socket, origin = originOf(accepted)): ClientConnection {
-    const connection = new ClientConnection(accepted, origin, this.#parts);
+    const connection = new ClientConnection(accepted, origin, this.#deps);
     this.#open.add(connection);
     connection.socket.once('close', () => this.#open.delete(connection));
     return connection;
@@ -62,7 +62,7 @@ export class ClientConnections {
   }
 
   #busy(): boolean {
-    return this.#parts.gateway.busySessionCount > 0;
+    return this.#deps.gateway.busySessionCount > 0;
   }
 }
 

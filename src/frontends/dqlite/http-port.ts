@@ -15,7 +15,7 @@ interface Acceptor {
 }
 
 /** What the address of --http works with. */
-export interface HttpPortParts {
+export interface HttpPortDependencies {
   /** Undefined: there is no certificate for this address. */
   readonly acceptor: Acceptor | undefined;
   readonly onHttp: (socket: Socket, origin: ClientOrigin) => Accepted;
@@ -26,7 +26,10 @@ export interface HttpPortParts {
  * Serves a connection to the address of --http, which speaks HTTP and nothing else. A server with a certificate also speaks HTTPS
  * there: the first byte tells what the client wants.
  */
-export function acceptHttp(socket: Socket, { acceptor, audit, onHttp }: HttpPortParts): Accepted {
+export function acceptHttp(
+  socket: Socket,
+  { acceptor, audit, onHttp }: HttpPortDependencies,
+): Accepted {
   const origin = originOf(socket);
   if (acceptor === undefined) return onHttp(socket, origin);
   let connection: Accepted | undefined;

@@ -29,8 +29,8 @@ export interface Accepted {
   readonly stage: ClientStage;
 }
 
-/** The parts that `Listener` works with. */
-export interface ListenerParts {
+/** The dependencies of `Listener`. */
+export interface ListenerDependencies {
   readonly maxConnections: number;
   /** Knows the addresses whose connections are closed at once. */
   readonly lockout: { isLocked(ip: string): boolean };
@@ -41,7 +41,7 @@ export interface ListenerParts {
 export class Listener {
   /** Called with each new socket, which is paused. Until this is set, new connections are closed. */
   onConnection: ((accepted: Socket) => Accepted) | undefined;
-  readonly #parts: ListenerParts;
+  readonly #deps: ListenerDependencies;
   readonly #server: Server;
   #isUnixSocket = false;
   readonly #sockets = new Set<Socket>();
@@ -51,11 +51,11 @@ export class Listener {
    */
   readonly #closable = { silent: new Set<Accepted>(), asking: new Set<Accepted>() };
   readonly #warn = seldom((message: string, fields: Record<string, unknown>) => {
-    this.#parts.logger.warn({ ...fields, connections: this.connectionCount }, message);
+    this.#deps.logger.warn({ ...fields, connections: this.connectionCount }, message);
   });
 
-  constructor(parts: ListenerParts) {
-    this.#parts = parts;
+  constructor(deps: ListenerDependencies) {
+    this.#deps = deps;
     this.#server = createServer({
       noDelay: true,
       keepAlive: true,
@@ -106,13 +106,13 @@ export class Listener {
 
   #accepted(accepted: Socket): void {
     const { remoteAddress } = accepted;
-    if (remoteAddress !== undefined && this.#parts.lockout.isLocked(remoteAddress)) {
+    if (remoteAddress !== undefined && this.#deps.lockout.isLocked(remoteAddress)) {
       accepted.destroy();
       return;
     }
     // The client has left already. Its bytes can still be read, but they must not count as those of a unix socket.
     const hasLeft = remoteAddress === undefined && !this.#isUnixSocket;
-    if (this.onConnection === undefined || hasLeft || !this.#hasRoom()) {
+    if (this.onConnection === undefined || hasLeft || !this.#hasCapacity()) {
       accepted.destroy();
       return;
     }
@@ -144,8 +144,8 @@ export class Listener {
   }
 
   /** Whether another connection may be opened. Closes an old connection for it if necessary. */
-  #hasRoom(): boolean {
-    const beyond = this.#sockets.size - this.#parts.maxConnections;
+  #hasCapacity(): boolean {
+    const beyond = this.#sockets.size - this.#deps.maxConnections;
     if (beyond < 0) return true;
     this.#warn('too many connections: see --max-connections', {});
     return (

@@ -9,8 +9,8 @@ import type { ClientOrigin } from './client-origin.ts';
 import type { Accepted } from './listener.ts';
 import type { SpokenProtocol } from './spoken-protocol.ts';
 
-/** The parts that `OtherProtocols` works with. */
-export interface OtherProtocolsParts {
+/** The dependencies of `OtherProtocols`. */
+export interface OtherProtocolsDependencies {
   /** Clients without a certificate may log in with a password or a token. */
   readonly hasUsers: boolean;
   /** Undefined: this server has no certificate. */
@@ -36,26 +36,26 @@ const onlyHttps =
 
 /** Serves connections that do not begin with dqlite's protocol. Also decides which clients need TLS and a certificate. */
 export class OtherProtocols {
-  readonly #parts: OtherProtocolsParts;
+  readonly #deps: OtherProtocolsDependencies;
   readonly #places: HandshakePlaces;
 
-  constructor(parts: OtherProtocolsParts) {
-    this.#parts = parts;
-    this.#places = new HandshakePlaces(parts.maxHandshakes);
+  constructor(deps: OtherProtocolsDependencies) {
+    this.#deps = deps;
+    this.#places = new HandshakePlaces(deps.maxHandshakes);
   }
 
   /** Why a client may not speak dqlite's protocol on its connection. Undefined: it may. */
   refusalOf({ address, tls: client, transport }: ClientOrigin): DqliteError | undefined {
-    const { tls } = this.#parts;
+    const { tls } = this.#deps;
     if (tls === undefined || client?.certificate !== undefined) return undefined;
     if (transport === 'thread') return undefined;
     if (client === undefined && !tls.required) return undefined;
-    if (client?.problem === noCertificate && this.#parts.hasUsers) return undefined;
+    if (client?.problem === noCertificate && this.#deps.hasUsers) return undefined;
     const refusal =
       client === undefined
         ? DqliteError.of('tlsNeeded')
         : DqliteError.of('certificateNeeded', `this client ${client.problem}`);
-    this.#parts.audit.record('refused', { client: address, reason: refusal.message });
+    this.#deps.audit.record('refused', { client: address, reason: refusal.message });
     return refusal;
   }
 
@@ -70,12 +70,12 @@ export class OtherProtocols {
       protocol === 'tls'
         ? this.#startTls(socket, origin, first)
         : this.#startHttp(socket, origin, first);
-    if (connection !== undefined) this.#parts.replaced(connection);
+    if (connection !== undefined) this.#deps.replaced(connection);
     return connection;
   }
 
   #startHttp(socket: Socket, origin: ClientOrigin, first: Buffer): Accepted | undefined {
-    const { onHttp, tls } = this.#parts;
+    const { onHttp, tls } = this.#deps;
     if (tls?.required === true && origin.tls === undefined) {
       this.#refuse(socket, origin, 'it speaks HTTP without TLS', onlyHttps);
       return undefined;
@@ -89,7 +89,7 @@ export class OtherProtocols {
   }
 
   #startTls(socket: Socket, origin: ClientOrigin, first: Buffer): Accepted | undefined {
-    const { tls } = this.#parts;
+    const { tls } = this.#deps;
     if (tls === undefined) {
       this.#refuse(socket, origin, 'it speaks TLS, but this server has no certificate', noTls);
       return undefined;
@@ -109,7 +109,7 @@ export class OtherProtocols {
     };
     this.#places.enter(group, socket, (place) => {
       secured = this.#shakeHands(tls, socket, origin, first, place);
-      if (secured !== undefined) this.#parts.replaced(secured, waiting);
+      if (secured !== undefined) this.#deps.replaced(secured, waiting);
     });
     return waiting;
   }
@@ -122,7 +122,7 @@ export class OtherProtocols {
     first: Buffer,
     place: Place,
   ): Accepted | undefined {
-    const { accept, adoptTls, audit } = this.#parts;
+    const { accept, adoptTls, audit } = this.#deps;
     if (isFromServer(first) && adoptTls(socket, first)) {
       place.took(0);
       return undefined;
@@ -155,7 +155,7 @@ export class OtherProtocols {
   }
 
   #refuse(socket: Socket, { address }: ClientOrigin, reason: string, answer?: string | Buffer) {
-    this.#parts.audit.record('refused', { client: address, reason });
+    this.#deps.audit.record('refused', { client: address, reason });
     // The bytes that have arrived are read. Otherwise the kernel would send a reset, and the client might not get the answer.
     socket.resume();
     if (answer === undefined) socket.destroy();

@@ -19,7 +19,7 @@ import type { Route } from './route.ts';
 import { localSocket } from './sessions/local-socket.ts';
 
 /** What the routes for whole databases work with. */
-export interface DatabaseRoutesParts {
+export interface DatabaseRoutesDependencies {
   /** Of this server. */
   readonly address: string;
   readonly audit: Pick<Audit, 'record'>;
@@ -32,7 +32,7 @@ export interface DatabaseRoutesParts {
 const TIMEOUT_MS = 3_600_000;
 
 /** Creates, copies and drops databases, at the paths of libSQL's admin API. The work is that of `dqlited database`. */
-export function databaseRoutes(parts: DatabaseRoutesParts): readonly Route[] {
+export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
   const change = (
     kind: string,
     method: Route['method'],
@@ -52,14 +52,14 @@ export function databaseRoutes(parts: DatabaseRoutesParts): readonly Route[] {
       const timer = setTimeout(() => ended.abort(), TIMEOUT_MS).unref();
       response.once('close', () => ended.abort());
       try {
-        await work(databasesFor(exchange, ended.signal, parts), database, copy ?? '');
+        await work(databasesFor(exchange, ended.signal, deps), database, copy ?? '');
       } catch (error) {
         throw told(error);
       } finally {
         clearTimeout(timer);
       }
       const who = { name: identity.name, proof: identity.proof, client: sender?.address };
-      parts.audit.record('database changed', { ...who, kind, database, copy });
+      deps.audit.record('database changed', { ...who, kind, database, copy });
       exchange.json({});
     },
   });
@@ -87,12 +87,12 @@ async function refuseOptions(exchange: Exchange): Promise<void> {
 function databasesFor(
   { identity }: Exchange,
   signal: AbortSignal,
-  parts: DatabaseRoutesParts,
+  deps: DatabaseRoutesDependencies,
 ): Databases {
-  const { address, gateway } = parts;
+  const { address, gateway } = deps;
   const own = parseAddress(address);
   const asServer: Dial = (endpoint, how) =>
-    isDeepStrictEqual(endpoint, own) ? localSocket(gateway, anybody) : parts.dial(endpoint, how);
+    isDeepStrictEqual(endpoint, own) ? localSocket(gateway, anybody) : deps.dial(endpoint, how);
   const dial =
     identity === anybody
       ? asServer

@@ -2,7 +2,7 @@ import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import type { Exchange } from './exchange.ts';
 import { malformed } from './http-error.ts';
-import { belowDatabases, type LibsqlParts, openingOf } from './libsql/libsql-routes.ts';
+import { belowDatabases, type LibsqlDependencies, openingOf } from './libsql/libsql-routes.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
 import { AnswerSize } from './sessions/answer-size.ts';
@@ -13,22 +13,22 @@ import { noReader } from './sessions/wire-session.ts';
 import { giveWay } from './time-slice.ts';
 
 /** A database as a script of SQL, which shows one moment. After a failure the connection is cut, and the script lacks its COMMIT. */
-export function dumpRoutes(parts: LibsqlParts): readonly Route[] {
-  const handle = (exchange: Exchange): Promise<void> => answerDump(exchange, parts);
+export function dumpRoutes(deps: LibsqlDependencies): readonly Route[] {
+  const handle = (exchange: Exchange): Promise<void> => answerDump(exchange, deps);
   return belowDatabases<Route>([
     { method: 'GET', path: '/dump', leavesName: true, needs: 'login', handle },
   ]);
 }
 
-async function answerDump(exchange: Exchange, parts: LibsqlParts): Promise<void> {
+async function answerDump(exchange: Exchange, deps: LibsqlDependencies): Promise<void> {
   const { memory, query, response } = exchange;
   if (query.get('preserve_row_ids') === 'true') {
     throw malformed(
       'a script keeps only row ids that are a column: `dqlited dump` makes an exact copy',
     );
   }
-  const session = new ClientSession(parts.sessions, openingOf(exchange, parts));
-  const size = new AnswerSize(parts.maxAnswerBytes, memory);
+  const session = new ClientSession(deps.sessions, openingOf(exchange, deps));
+  const size = new AnswerSize(deps.maxAnswerBytes, memory);
   const source: DumpSource = {
     async query(sql, onRow) {
       size.begin(sql);

@@ -32,15 +32,15 @@ export class Exchange {
   #query: URLSearchParams | undefined;
 
   constructor(
-    parts: Pick<Exchange, 'identity' | 'memory' | 'names' | 'request' | 'response' | 'sender'>,
+    deps: Pick<Exchange, 'identity' | 'memory' | 'names' | 'request' | 'response' | 'sender'>,
     maxBodyBytes: number,
   ) {
-    this.request = parts.request;
-    this.response = parts.response;
-    this.names = parts.names;
-    this.identity = parts.identity;
-    this.sender = parts.sender;
-    this.memory = parts.memory;
+    this.request = deps.request;
+    this.response = deps.response;
+    this.names = deps.names;
+    this.identity = deps.identity;
+    this.sender = deps.sender;
+    this.memory = deps.memory;
     this.#maxBodyBytes = maxBodyBytes;
   }
 

@@ -19,7 +19,7 @@ import {
 } from './upgrade.ts';
 
 /** What the HTTP server works with. */
-export interface HttpServerParts {
+export interface HttpServerDependencies {
   readonly routes: readonly Route[];
   readonly upgrades: readonly UpgradeRoute[];
   readonly maxBodyBytes: number;
@@ -53,7 +53,7 @@ interface Connection {
 
 /** The HTTP server. It does not listen: it gets its sockets from others. */
 export class HttpServer {
-  readonly #parts: HttpServerParts;
+  readonly #deps: HttpServerDependencies;
   readonly #server: Server;
   readonly #router: Router;
   readonly #upgrades: Router<UpgradeRoute>;
@@ -61,10 +61,10 @@ export class HttpServer {
   readonly #timer: NodeJS.Timeout;
   #stopping = false;
 
-  constructor(parts: HttpServerParts) {
-    this.#parts = parts;
-    this.#router = new Router(parts.routes);
-    this.#upgrades = new Router(parts.upgrades);
+  constructor(deps: HttpServerDependencies) {
+    this.#deps = deps;
+    this.#router = new Router(deps.routes);
+    this.#upgrades = new Router(deps.upgrades);
     this.#server = createServer({
       IncomingMessage: UpgradeOnlyToWebSocket as typeof IncomingMessage,
       keepAliveTimeout: KEEP_ALIVE_MS,
@@ -110,9 +110,9 @@ export class HttpServer {
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const connection = this.#track(request, response);
-    const memory = new HeldMemory(this.#parts.memory, UNCOUNTED_BYTES);
+    const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES);
     try {
-      const { login, maxBodyBytes, site } = this.#parts;
+      const { login, maxBodyBytes, site } = this.#deps;
       refuseForeignPages(request, site);
       if (admitListedPage(request, response, site)) return;
       const { route, names } = find(this.#router, request);
@@ -136,7 +136,7 @@ export class HttpServer {
 
   #upgrade(request: IncomingMessage, head: Buffer): void {
     const { socket } = request;
-    const { login, site } = this.#parts;
+    const { login, site } = this.#deps;
     const connection = this.#connections.get(socket);
     // Node has taken its own listener away. `close` follows.
     socket.on('error', () => {});
@@ -175,7 +175,7 @@ export class HttpServer {
     if (error instanceof HttpError) return error;
     // The rest of the URL may have values of parameters.
     const url = request.url?.split('?', 1)[0];
-    this.#parts.logger.error({ err: error, url }, 'an HTTP request failed');
+    this.#deps.logger.error({ err: error, url }, 'an HTTP request failed');
     return new HttpError(500, 'BUG', 'see the log of the server');
   }
 

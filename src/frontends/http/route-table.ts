@@ -10,8 +10,8 @@ import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
 import { dumpRoutes } from './dump-routes.ts';
-import type { HttpServerParts } from './http-server.ts';
-import { defaultDatabase, type LibsqlParts, libsqlRoutes } from './libsql/libsql-routes.ts';
+import type { HttpServerDependencies } from './http-server.ts';
+import { defaultDatabase, type LibsqlDependencies, libsqlRoutes } from './libsql/libsql-routes.ts';
 import { serverRoutes } from './libsql/server-routes.ts';
 import { webSocketRoutes } from './libsql/websocket/websocket-routes.ts';
 import { memberRoutes } from './member-routes.ts';
@@ -48,7 +48,7 @@ const LEADER_WAIT_MS = 15_000;
 export function routeTable(
   server: ServerView,
   address: string,
-): Pick<HttpServerParts, 'routes' | 'upgrades'> {
+): Pick<HttpServerDependencies, 'routes' | 'upgrades'> {
   const { config, gateway } = server;
   const sessions: Sessions = {
     leader: new LeaderSessions({
@@ -64,7 +64,7 @@ export function routeTable(
       'a client of libSQL names no database: its URL must end with a slash, like http://HOST:PORT/NAME/',
     ),
   );
-  const libsql: LibsqlParts = {
+  const libsql: LibsqlDependencies = {
     gateway,
     dial: server.dial,
     sessions,

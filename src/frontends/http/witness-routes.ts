@@ -7,7 +7,7 @@ import type { Route } from './route.ts';
 import type { UpgradeRoute } from './upgrade.ts';
 
 /** What `redirectedRoutes` works with. */
-export interface WitnessParts {
+export interface WitnessDependencies {
   readonly gateway: Gateway;
   /** The servers speak HTTP on the addresses that the cluster knows, and the host of a URL does not name its database. */
   readonly mayRedirect: boolean;
@@ -29,19 +29,19 @@ export function refusedUpgrades(routes: readonly UpgradeRoute[]): UpgradeRoute[]
 }
 
 /** The routes for SQL on a witness: they send the client to the leader. Requests and answers do not pass the small memory of a witness. */
-export function redirectedRoutes(routes: readonly Route[], parts: WitnessParts): Route[] {
-  const handle = (exchange: Exchange): Promise<void> => redirect(exchange, parts);
+export function redirectedRoutes(routes: readonly Route[], deps: WitnessDependencies): Route[] {
+  const handle = (exchange: Exchange): Promise<void> => redirect(exchange, deps);
   return routes.map((route) => (route.needs === 'nothing' ? route : { ...route, handle }));
 }
 
-async function redirect({ request, response }: Exchange, parts: WitnessParts): Promise<void> {
+async function redirect({ request, response }: Exchange, deps: WitnessDependencies): Promise<void> {
   // The client must be able to finish its request, or it may not read the answer.
   request.resume();
-  const leader = await servingLeader(parts);
+  const leader = await servingLeader(deps);
   if (leader === undefined)
     throw new HttpError(503, 'WITNESS', `${refusal}; no other server leads`);
   const message = `${refusal}; ${leader} leads`;
-  if (!parts.mayRedirect || leader.startsWith('@')) {
+  if (!deps.mayRedirect || leader.startsWith('@')) {
     throw new HttpError(421, 'WITNESS', message, { leader });
   }
   const scheme = isEncrypted(request.socket) ? 'https' : 'http';
@@ -50,7 +50,10 @@ async function redirect({ request, response }: Exchange, parts: WitnessParts): P
 }
 
 /** The address of the leader, unless that is a witness. Undefined: there is none in time. */
-async function servingLeader({ gateway, waitMs }: WitnessParts): Promise<string | undefined> {
+async function servingLeader({
+  gateway,
+  waitMs,
+}: WitnessDependencies): Promise<string | undefined> {
   const { cluster, consensus } = gateway.shared;
   const deadline = performance.now() + waitMs;
   while (performance.now() < deadline) {

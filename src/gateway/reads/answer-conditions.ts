@@ -3,7 +3,7 @@ import type { Steps, Task } from '../waiting/task.ts';
 import type { ReadProof } from './read-proof.ts';
 
 /** What the conditions of one session are checked with. */
-export interface AnswerConditionsParts {
+export interface AnswerConditionsDependencies {
   readonly replica: Replica;
   readonly proof: ReadProof;
   readonly task: Task;
@@ -14,7 +14,7 @@ export interface AnswerConditionsParts {
  * Otherwise a client could see what is lost with the leadership, or what another leader has already changed.
  */
 export class AnswerConditions {
-  readonly #parts: AnswerConditionsParts;
+  readonly #deps: AnswerConditionsDependencies;
   /** The newest version that the answer shows. */
   #version = 0;
   /** The data was new enough after the request began, or after its transaction chose the version that it reads: see `ReadProof`. */
@@ -27,8 +27,8 @@ export class AnswerConditions {
   /** The open transaction has read: all its statements see the same version. */
   #hasRead = false;
 
-  constructor(parts: AnswerConditionsParts) {
-    this.#parts = parts;
+  constructor(deps: AnswerConditionsDependencies) {
+    this.#deps = deps;
   }
 
   /** A new request begins. When its transaction has read before, it sees the same version, for which one proof is enough. */
@@ -58,14 +58,14 @@ export class AnswerConditions {
    * answer has to wait. The next answers wait instead: rows, and the end of the transaction.
    */
   tryOwe(): boolean {
-    if (this.#hasWritten || !this.proven || !this.#parts.proof.mayShow(this.#version)) return false;
+    if (this.#hasWritten || !this.proven || !this.#deps.proof.mayShow(this.#version)) return false;
     this.#owed = Math.max(this.#owed, this.#version);
     return true;
   }
 
   /** Everything that this answer and the earlier ones show is committed. */
   get committed(): boolean {
-    return this.#newest() <= this.#parts.replica.database.committedVersion;
+    return this.#newest() <= this.#deps.replica.database.committedVersion;
   }
 
   #newest(): number {
@@ -79,26 +79,26 @@ export class AnswerConditions {
 
   /** The data is new enough, or proves to be so now, without a question to others. */
   get proven(): boolean {
-    this.#proven ||= this.#parts.proof.held();
+    this.#proven ||= this.#deps.proof.held();
     return this.#proven;
   }
 
   /** The answer may leave now. */
   get met(): boolean {
-    return this.#proven && this.committed && this.#parts.proof.mayShow(this.#version);
+    return this.#proven && this.committed && this.#deps.proof.mayShow(this.#version);
   }
 
   /** Waits until the answer may leave. @throws DqliteError `leadershipLost`, `notLeader` */
   *untilMet(): Steps {
     if (!this.committed) yield* this.untilCommitted();
     if (!this.proven) yield* this.untilProven();
-    while (!this.#parts.proof.mayShow(this.#version)) yield* this.#untilAsked();
+    while (!this.#deps.proof.mayShow(this.#version)) yield* this.#untilAsked();
   }
 
   /** @throws DqliteError `leadershipLost` */
   *untilCommitted(): Steps {
     if (this.committed) return;
-    const { replica, task } = this.#parts;
+    const { replica, task } = this.#deps;
     const version = this.#newest();
     this.#awaitedCommit = true;
     if (!this.#hasWritten) replica.onCommitNeeded?.();
@@ -113,7 +113,7 @@ export class AnswerConditions {
   }
 
   *#untilAsked(): Steps {
-    const { proof, task } = this.#parts;
+    const { proof, task } = this.#deps;
     yield* task.pause((waiter) => proof.wait(waiter), 'notLeader');
   }
 }

@@ -7,7 +7,7 @@ import type { FollowerReads } from './follower-reads.ts';
 import type { ReadProof } from './read-proof.ts';
 
 /** What `FollowerProof` works with. */
-export interface FollowerProofParts {
+export interface FollowerProofDependencies {
   readonly reads: FollowerReads;
   readonly machine: Pick<SqlStateMachine, 'appliedIndex'>;
   readonly replica: Pick<Replica, 'changedIndex'>;
@@ -17,24 +17,24 @@ export interface FollowerProofParts {
 
 /** Tells one session on a server that follows when it may answer a read. */
 export class FollowerProof implements ReadProof {
-  readonly #parts: FollowerProofParts;
+  readonly #deps: FollowerProofDependencies;
   /** The version that the answer shows, and an entry that is not older than it. */
   #shownVersion = -1;
   #shownIndex = 0 as Index;
 
-  constructor(parts: FollowerProofParts) {
-    this.#parts = parts;
+  constructor(deps: FollowerProofDependencies) {
+    this.#deps = deps;
   }
 
   held(): boolean {
-    const { accepted, machine, reads } = this.#parts;
+    const { accepted, machine, reads } = this.#deps;
     const { atLeast, maxStalenessMs } = accepted();
     if (maxStalenessMs === 0 || machine.appliedIndex < atLeast) return false;
     return reads.isNewerThan(maxStalenessMs);
   }
 
   wait(waiter: Waiter): Wait {
-    return this.#parts.reads.wait(waiter);
+    return this.#deps.reads.wait(waiter);
   }
 
   /**
@@ -42,7 +42,7 @@ export class FollowerProof implements ReadProof {
    * and see older data. Who accepts old data accepts that, too.
    */
   mayShow(version: number): boolean {
-    const { accepted, reads, replica } = this.#parts;
+    const { accepted, reads, replica } = this.#deps;
     if (accepted().maxStalenessMs > 0) return true;
     if (version !== this.#shownVersion) {
       this.#shownVersion = version;

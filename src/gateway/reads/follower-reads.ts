@@ -7,7 +7,7 @@ import type { Consensus } from '../ports/consensus.ts';
 import { SharedQuestion } from './shared-question.ts';
 
 /** What `FollowerReads` works with. */
-export interface FollowerReadsParts {
+export interface FollowerReadsDependencies {
   readonly clock: Clock;
   readonly consensus: Pick<Consensus, 'untilApplied'>;
   readonly cluster: Pick<ClusterView, 'newestEntry'>;
@@ -25,13 +25,13 @@ const nobody: Waiter = { resume: () => {}, fail: () => {} };
  * that entry first (Raft dissertation, section 6.4).
  */
 export class FollowerReads {
-  readonly #parts: FollowerReadsParts;
+  readonly #deps: FollowerReadsDependencies;
   readonly #question = new SharedQuestion("the leader's newest entry", () => this.#ask());
   #leaderIndex = 0 as Index;
   #currentAt = Number.NEGATIVE_INFINITY as Instant;
 
-  constructor(parts: FollowerReadsParts) {
-    this.#parts = parts;
+  constructor(deps: FollowerReadsDependencies) {
+    this.#deps = deps;
   }
 
   /** The leader has applied this entry, so its clients see it, too. */
@@ -49,7 +49,7 @@ export class FollowerReads {
    * left, on the clock of this server alone: no other clock and no delay of the network can make the data older.
    */
   isNewerThan(ageMs: number): boolean {
-    const age = this.#parts.clock.now() - this.#currentAt;
+    const age = this.#deps.clock.now() - this.#currentAt;
     const isNewer = age <= ageMs;
     if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#question.underWay) {
       this.#question.wait(nobody);
@@ -58,7 +58,7 @@ export class FollowerReads {
   }
 
   async #ask(): Promise<void> {
-    const { clock, cluster, consensus, limitMs } = this.#parts;
+    const { clock, cluster, consensus, limitMs } = this.#deps;
     const askedAt = clock.now();
     await new Promise<void>((resolve, reject) => {
       const timer = clock.after(limitMs, () => reject(DqliteError.of('notLeader')));

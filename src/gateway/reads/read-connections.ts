@@ -27,7 +27,7 @@ export class ReadConnectionBudget {
     this.caches = caches;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.open < this.limits.total;
   }
 }
@@ -177,8 +177,8 @@ export class ReadConnections {
 
   /** Undefined: the limit is reached, or the engine has no memory for another connection. */
   #openConnection(engine: Engine): ReadConnection | undefined {
-    const { limits, caches, hasRoom } = this.#budget;
-    if (!hasRoom || this.#open.size >= limits.perDatabase) return undefined;
+    const { limits, caches, hasCapacity } = this.#budget;
+    if (!hasCapacity || this.#open.size >= limits.perDatabase) return undefined;
     let connection: Connection;
     try {
       connection = engine.connect(this.#database, 'reader');

@@ -36,7 +36,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
       if (arrived !== check.digest) throw DqliteError.of('pagesDiffer');
       answer = { kind: 'loaded', pageCount: arriving.arrivedPages, digest: arrived };
     }
-    const written = arriving.untilRoom();
+    const written = arriving.untilCapacity();
     if (written !== undefined) {
       yield* session.task.pause((task) => waitForPromise(written, task, 'the disk'), 'notLeader');
     }

@@ -49,7 +49,7 @@ export class Answers {
   }
 
   /** Resumes the waiter when more may be sent: in the next turn, or when a slow client has read what it has. */
-  waitForRoom(waiter: Waiter): Wait {
+  waitForCapacity(waiter: Waiter): Wait {
     if (!this.full) return waitForTurn(this.#clock, waiter);
     const { maxStalledQueryMs } = this.#limits;
     const awaited = 'the client to read';

@@ -54,8 +54,8 @@ export class NewContent {
   }
 
   /** Resolves when the next pages can come. Undefined: they can come now. */
-  untilRoom(): Promise<void> | undefined {
-    return this.#spiller.untilRoom();
+  untilCapacity(): Promise<void> | undefined {
+    return this.#spiller.untilCapacity();
   }
 
   /** The slots with the pages. */

@@ -24,7 +24,7 @@ export interface TracedDatabase {
 }
 
 /** What a request trace is made of. */
-export interface RequestTraceParts {
+export interface RequestTraceDependencies {
   readonly trace: Trace;
   readonly clock: Clock;
   /** Number of the connection, which is in every line. */
@@ -48,7 +48,7 @@ export class RequestTrace implements WaitTrace {
   #answer: Response | undefined;
   #reads = false;
 
-  constructor({ trace, clock, connection, maxSqlBytes }: RequestTraceParts) {
+  constructor({ trace, clock, connection, maxSqlBytes }: RequestTraceDependencies) {
     this.#trace = trace;
     this.#clock = clock;
     this.#connection = connection;

@@ -194,7 +194,12 @@ export class Session implements MemoryHolder {
     this.input.admit();
     this.#describes = format === 'described';
     this.#database = OpenDatabase.open(this.shared, {
-      ...{ name, format, follows, readOnlyFor, task: this.task, trace: this.trace },
+      name,
+      format,
+      follows,
+      readOnlyFor,
+      task: this.task,
+      trace: this.trace,
       client: this.#client(),
       accepted: () => this.accepted,
       cancelled: () => this.input.cancelled(),
@@ -258,7 +263,7 @@ export class Session implements MemoryHolder {
   *sendPart(ifLost: 'interrupted' | undefined): Steps {
     this.answers.flush();
     if (this.answers.full) this.updateMemory();
-    yield* this.task.pause((waiter) => this.answers.waitForRoom(waiter), ifLost);
+    yield* this.task.pause((waiter) => this.answers.waitForCapacity(waiter), ifLost);
   }
 
   /** Counts the memory that the server holds for this client. Call it after every change. */

@@ -27,7 +27,7 @@ import type { OpenOptions } from './open-options.ts';
 import { SharedConnections } from './shared-connections.ts';
 
 /** What the owner of the sessions gives to all of them. */
-export interface SharedParts {
+export interface SharedDependencies {
   readonly machine: SqlStateMachine;
   readonly consensus: Consensus;
   readonly clock: Clock;
@@ -76,11 +76,11 @@ export class Shared {
   readonly sqlThreads: SqlThreads | undefined;
   readonly longWork: LongWork | undefined;
   readonly onSlowStatement: (statement: SlowStatement) => void;
-  readonly onTableRebuilt: SharedParts['onTableRebuilt'];
+  readonly onTableRebuilt: SharedDependencies['onTableRebuilt'];
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
-  readonly identifyGrant: SharedParts['identifyGrant'];
-  readonly logIn: SharedParts['logIn'];
+  readonly identifyGrant: SharedDependencies['identifyGrant'];
+  readonly logIn: SharedDependencies['logIn'];
   /** Clients set it with WEIGHT and read it with DESCRIBE. A restart forgets it. */
   weight = 0n;
   readonly leaderProof: LeaderProof;
@@ -95,35 +95,35 @@ export class Shared {
   readonly #writeLocks = new WeakMap<Replica, WriteLocks>();
   readonly #connections = new WeakMap<Replica, SharedConnections>();
 
-  constructor(parts: SharedParts) {
-    const { clock, consensus, limits } = parts;
-    this.machine = parts.machine;
+  constructor(deps: SharedDependencies) {
+    const { clock, consensus, limits } = deps;
+    this.machine = deps.machine;
     this.consensus = consensus;
     this.clock = clock;
     this.limits = limits;
-    this.server = parts.server;
-    this.cluster = parts.cluster;
-    this.engine = parts.engine;
-    this.clientMemory = parts.clientMemory;
-    this.sqlThreads = parts.sqlThreads;
-    this.longWork = parts.longWork;
-    this.onSlowStatement = parts.onSlowStatement;
-    this.onTableRebuilt = parts.onTableRebuilt;
-    this.onAudit = parts.onAudit;
-    this.logIn = parts.logIn;
-    this.identifyGrant = parts.identifyGrant;
-    this.identify = parts.identify ?? ((name) => ({ name, proof: 'server', rights: undefined }));
+    this.server = deps.server;
+    this.cluster = deps.cluster;
+    this.engine = deps.engine;
+    this.clientMemory = deps.clientMemory;
+    this.sqlThreads = deps.sqlThreads;
+    this.longWork = deps.longWork;
+    this.onSlowStatement = deps.onSlowStatement;
+    this.onTableRebuilt = deps.onTableRebuilt;
+    this.onAudit = deps.onAudit;
+    this.logIn = deps.logIn;
+    this.identifyGrant = deps.identifyGrant;
+    this.identify = deps.identify ?? ((name) => ({ name, proof: 'server', rights: undefined }));
     this.leaderProof = new LeaderProof(consensus);
     this.followerReads = new FollowerReads({
       clock,
       consensus,
-      cluster: parts.cluster,
+      cluster: deps.cluster,
       limitMs: limits.followerWaitMs,
     });
     this.leaderWatch = new LeaderWatch({
       consensus,
       clock,
-      self: parts.server.id,
+      self: deps.server.id,
       limitMs: limits.leaderWaitMs,
     });
     this.budget = new MainThreadBudget(limits.budgetMs);
@@ -153,7 +153,7 @@ export class Shared {
     let locks = this.#writeLocks.get(replica);
     if (locks === undefined) {
       const { clock } = this;
-      const turn = new WriteLock({ hasRoom: true, onRoom: undefined }, clock);
+      const turn = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
       const lock = new WriteLock(replica, clock);
       replica.waitingWriters = () => lock.waiting;
       locks = { lock, turn };

@@ -17,8 +17,8 @@ import type { BoundText, FromSqlThread, Preconditions } from '../../sql/thread/m
 import type { LongStatement, SqlThreads, ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { Version } from '../../vfs/versions/version.ts';
+import { ReplayBuffer } from '../statements/replay-buffer.ts';
 import type { RunningTime } from '../statements/running-time.ts';
-import { TransactionLog } from '../statements/transaction-log.ts';
 
 /** What a statement on an SQL thread has changed. */
 export type ThreadResult = Pick<
@@ -27,7 +27,7 @@ export type ThreadResult = Pick<
 >;
 
 /** What the thread access of one session is made of. */
-export interface ThreadAccessParts {
+export interface ThreadAccessDependencies {
   /** Undefined: the main thread runs all statements to their end. */
   readonly sqlThreads: SqlThreads | undefined;
   /** See LongStatement. */
@@ -82,8 +82,8 @@ export class ThreadAccess {
   /** The last transaction could not be repeated. The next one moves before its first write, when there is nothing to repeat. */
   movesEarly = false;
   /** The statements of the transaction that is open on the main thread. */
-  readonly log = new TransactionLog();
-  readonly #parts: ThreadAccessParts;
+  readonly log = new ReplayBuffer();
+  readonly #deps: ThreadAccessDependencies;
   /** The thread that has the session's transaction. */
   #held: ThreadStatement | undefined;
   #heldVersion: Version | undefined;
@@ -96,8 +96,8 @@ export class ThreadAccess {
   /** The rows that the running statement has made for the client. */
   readonly #rows = new RowDigest();
 
-  constructor(parts: ThreadAccessParts) {
-    this.#parts = parts;
+  constructor(deps: ThreadAccessDependencies) {
+    this.#deps = deps;
   }
 
   /** The session's transaction is on a thread. All its statements have to run there. */
@@ -112,16 +112,16 @@ export class ThreadAccess {
 
   /** The first statement of the text from `offset` on is so long that a thread has to compile it. */
   compiles(sql: Uint8Array, offset: number): boolean {
-    const { maxTextBytesHere, sqlThreads } = this.#parts;
+    const { maxTextBytesHere, sqlThreads } = this.#deps;
     return sqlThreads !== undefined && isLongerThan(sql, offset, maxTextBytesHere);
   }
 
   /** A statement begins to run on this connection of the main thread. If it can move, it gets little time. */
   start(connection: Connection, statement: Statement): void {
-    const own = this.#parts.connection;
+    const own = this.#deps.connection;
     const canMove = this.#canMove(statement);
     this.moves = false;
-    this.#parts.running.start(canMove);
+    this.#deps.running.start(canMove);
     connection.confined = canMove && statement.hasLongSteps;
     // SQLite would roll back an explicit transaction together with the write that stops.
     const canStop = canMove && (statement.readOnly || own.autocommit);
@@ -133,7 +133,7 @@ export class ThreadAccess {
   }
 
   #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
-    const { connection, sqlThreads } = this.#parts;
+    const { connection, sqlThreads } = this.#deps;
     const { connectionBound, controls, readOnly, volatile } = statement;
     const inTransaction = !this.log.isEmpty;
     const isPlainRead = readOnly && !(inTransaction || controls || connectionBound || volatile);
@@ -150,14 +150,14 @@ export class ThreadAccess {
 
   /** The version that the open transaction sees, also when SQLite has rolled it back together with a write that moves. */
   get version(): Version | undefined {
-    const { connection } = this.#parts;
+    const { connection } = this.#deps;
     return connection.autocommit ? this.#versionBefore : connection.version;
   }
 
   /** What sums up a message with rows. Undefined: nothing will be compared with this message. */
   digestFor(end: 'part' | 'done'): RowDigest | undefined {
     const isCompared = end === 'part' || !this.log.isEmpty;
-    return isCompared && this.#parts.sqlThreads !== undefined ? this.#rows : undefined;
+    return isCompared && this.#deps.sqlThreads !== undefined ? this.#rows : undefined;
   }
 
   /** The rows that a read has sent before it moves. Undefined: none. */
@@ -182,7 +182,7 @@ export class ThreadAccess {
     if (statement.readOnly || !this.#canMove(statement)) return;
     if (this.movesEarly && !this.log.isEmpty) throw new MustMove('the last one was not repeated');
     // VACUUM works for milliseconds before SQLite asks whether it has to stop. Reads are too short to look for each of them.
-    if (statement.parameterCount === 0 && this.#parts.sqlThreads?.wasLong(statement))
+    if (statement.parameterCount === 0 && this.#deps.sqlThreads?.wasLong(statement))
       throw new MustMove('it took long the last time');
   }
 
@@ -198,7 +198,7 @@ export class ThreadAccess {
    */
   versionOfRest({ version }: Connection, statement: Statement): Version | undefined {
     // A statement without a table has chosen no version: each has the same rows.
-    return this.#canMove(statement) ? (version ?? this.#parts.database.committed) : undefined;
+    return this.#canMove(statement) ? (version ?? this.#deps.database.committed) : undefined;
   }
 
   /** A statement has run on the main thread: to its end, or until the client wanted no more rows. */
@@ -213,7 +213,7 @@ export class ThreadAccess {
       error instanceof DqliteError &&
       ((error.wire & 0xff) === tooBig || error.message.endsWith('pattern too complex'));
     this.absentSlot = connection.takeAbsentSlot();
-    const { overBudget } = this.#parts.running;
+    const { overBudget } = this.#deps.running;
     this.moves = isTooBig || overBudget || this.absentSlot !== 0 || error instanceof MustMove;
     return this.moves;
   }
@@ -232,7 +232,7 @@ export class ThreadAccess {
 
   /** Runs a statement that is not part of an explicit transaction. */
   run(text: BoundText, version: Version, state: ConnectionState, how: ThreadRun): ThreadStatement {
-    const { sqlThreads } = this.#parts;
+    const { sqlThreads } = this.#deps;
     assert(sqlThreads !== undefined, 'only statements that can move do');
     // The rollback of the write that has moved has ended `defer_foreign_keys`.
     const settings = how.kind === 'write' ? this.#preconditions?.settings : undefined;
@@ -250,7 +250,7 @@ export class ThreadAccess {
     hadVersion: boolean,
     state: ConnectionState,
   ): ThreadStatement {
-    const { sqlThreads } = this.#parts;
+    const { sqlThreads } = this.#deps;
     assert(sqlThreads !== undefined, 'only statements that can move do');
     const { texts: transaction } = this.log;
     const statement = this.#statement({ sql, ...noParameters }, version, {
@@ -268,7 +268,7 @@ export class ThreadAccess {
   /** Runs the next statement of the transaction on the thread. The first one may have begun on the main thread. */
   next(text: BoundText, how: ThreadRun): ThreadStatement {
     assert(this.#held !== undefined, 'a thread holds the transaction');
-    const version = this.#heldVersion ?? this.#parts.database.head;
+    const version = this.#heldVersion ?? this.#deps.database.head;
     this.#heldVersion = version;
     this.#held.next({ ...this.#statement(text, version, how), transaction: [] });
     return this.#held;
@@ -284,7 +284,7 @@ export class ThreadAccess {
     if (!hasVersion && !this.#hadVersion) this.#heldVersion = undefined;
     // The thread tells nothing when its transaction is rolled back, but the settings stay.
     if (settings !== undefined)
-      this.#parts.connection.applySettings(settings.filter(outlastsTransaction));
+      this.#deps.connection.applySettings(settings.filter(outlastsTransaction));
   }
 
   /** The thread has no transaction of this session any more. Rolls back one that is still open. */
@@ -301,7 +301,7 @@ export class ThreadAccess {
     failure: string | undefined,
   ): void {
     const preconditions = this.#preconditions;
-    const { connection } = this.#parts;
+    const { connection } = this.#deps;
     if (preconditions === undefined || this.moves || connection.autocommit) return;
     if (!statement.repeats) return;
     const { controls, readOnly } = statement;
@@ -326,11 +326,11 @@ export class ThreadAccess {
   }
 
   #canMove(statement: Statement): boolean {
-    return this.#parts.sqlThreads !== undefined && !statement.controls;
+    return this.#deps.sqlThreads !== undefined && !statement.controls;
   }
 
   #statement(text: BoundText, version: Version, how: ThreadRun): LongStatement {
-    const { client, connection, database, format, maxRowsBytes } = this.#parts;
+    const { client, connection, database, format, maxRowsBytes } = this.#deps;
     // A statement that is only compiled has not begun on the main thread.
     const begun = how.kind === 'inspect' ? undefined : this.#preconditions;
     return {

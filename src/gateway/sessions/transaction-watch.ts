@@ -5,7 +5,7 @@ import type { Task } from '../waiting/task.ts';
 import type { OpenDatabase } from './open-database.ts';
 
 /** What a transaction watch is made of. */
-export interface TransactionWatchParts {
+export interface TransactionWatchDependencies {
   readonly clock: Clock;
   readonly task: Task;
   readonly limits: Pick<SessionLimits, 'idleTransactionTimeoutMs'>;
@@ -15,27 +15,27 @@ export interface TransactionWatchParts {
 
 /** Ends the open transaction of a session when its client sends no requests for too long. */
 export class TransactionWatch {
-  readonly #parts: TransactionWatchParts;
+  readonly #deps: TransactionWatchDependencies;
   /** Runs on when requests arrive: starting a timer for each request would cost more. */
   #timer: Timer | undefined;
   /** When the last request of the transaction was answered. */
   #idleSince = 0 as Instant;
 
-  constructor(parts: TransactionWatchParts) {
-    this.#parts = parts;
+  constructor(deps: TransactionWatchDependencies) {
+    this.#deps = deps;
   }
 
   /** A request was answered. */
   answered(open: OpenDatabase): void {
     if (!open.inTransaction) return;
-    const { clock, limits } = this.#parts;
+    const { clock, limits } = this.#deps;
     this.#idleSince = clock.now();
     if (this.#timer === undefined) this.#check(open, limits.idleTransactionTimeoutMs);
   }
 
   /** The time since the last request of the open transaction was answered. */
   get idleMs(): number {
-    return this.#parts.clock.now() - this.#idleSince;
+    return this.#deps.clock.now() - this.#idleSince;
   }
 
   /** The session has closed its database. */
@@ -45,7 +45,7 @@ export class TransactionWatch {
   }
 
   #check(open: OpenDatabase, afterMs: number): void {
-    const { clock, expire, limits, task } = this.#parts;
+    const { clock, expire, limits, task } = this.#deps;
     if (afterMs === 0) return;
     this.#timer = clock.after(afterMs, () => {
       this.#timer = undefined;

@@ -4,7 +4,7 @@ import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
 import type { Consensus } from '../ports/consensus.ts';
 
 /** What a leader watch is made of. */
-export interface LeaderWatchParts {
+export interface LeaderWatchDependencies {
   readonly consensus: Pick<Consensus, 'latest'>;
   readonly clock: Clock;
   readonly self: ServerId;
@@ -19,26 +19,26 @@ export interface LeaderWatchParts {
  * server whose leader is a witness. Other servers do not hear of every election.
  */
 export class LeaderWatch {
-  readonly #parts: LeaderWatchParts;
+  readonly #deps: LeaderWatchDependencies;
   #waiting = new Set<PendingWait>();
   /** When the leader was lost. Undefined while there is a leader, and on servers that do not vote. */
   #unknownSince: Instant | undefined;
   #timer: Timer | undefined;
 
-  constructor(parts: LeaderWatchParts) {
-    this.#parts = parts;
+  constructor(deps: LeaderWatchDependencies) {
+    this.#deps = deps;
     this.changed();
   }
 
   /** The cluster is about to have a new leader, and this has not taken too long yet. */
   get pending(): boolean {
     const since = this.#unknownSince;
-    return since !== undefined && this.#parts.clock.now() < since + this.#parts.limitMs;
+    return since !== undefined && this.#deps.clock.now() < since + this.#deps.limitMs;
   }
 
   /** This server leads, and does not hand over. Otherwise its clients should hear `notLeader`: only then they look for another server. */
   get leadsOn(): boolean {
-    const { state, transferring } = this.#parts.consensus.latest;
+    const { state, transferring } = this.#deps.consensus.latest;
     return state === 'leader' && !transferring;
   }
 
@@ -52,7 +52,7 @@ export class LeaderWatch {
 
   /** Call it after every transition of this server. */
   changed(): void {
-    const { clock, consensus, self } = this.#parts;
+    const { clock, consensus, self } = this.#deps;
     const { configuration, leader, transferring } = consensus.latest;
     const votes = configuration.servers.some(({ id, role }) => id === self && role === 'voter');
     // A leader that demotes itself has no vote any more, and steps down soon: `transferring` covers it.
@@ -65,7 +65,7 @@ export class LeaderWatch {
   }
 
   #startTimer(): void {
-    const { clock, limitMs } = this.#parts;
+    const { clock, limitMs } = this.#deps;
     const until = (this.#unknownSince ?? clock.now()) + limitMs;
     this.#timer = clock.after(Math.max(0, until - clock.now()), () => this.#resumeAll());
   }

@@ -21,7 +21,7 @@ const busySnapshot = 517;
 const mostChangedPages = 10_000;
 
 /** What the write access of one session rests on. */
-export interface WriteAccessParts extends WriteLocks {
+export interface WriteAccessDependencies extends WriteLocks {
   readonly clock: Clock;
   readonly machine: SqlStateMachine;
   readonly connection: Connection;
@@ -35,11 +35,11 @@ export interface WriteAccessParts extends WriteLocks {
 
 /** Decides when one session may write to its database. */
 export class WriteAccess {
-  readonly #parts: WriteAccessParts;
+  readonly #deps: WriteAccessDependencies;
   #holdsLock = false;
 
-  constructor(parts: WriteAccessParts) {
-    this.#parts = parts;
+  constructor(deps: WriteAccessDependencies) {
+    this.#deps = deps;
   }
 
   get holdsLock(): boolean {
@@ -48,7 +48,7 @@ export class WriteAccess {
 
   /** Takes the write lock if nothing is in the way, as for nearly all writes. When false, call `take`. */
   tryTake(): boolean {
-    const { connection, lock, machine, replica } = this.#parts;
+    const { connection, lock, machine, replica } = this.#deps;
     if (machine.transferring || machine.refusesWrites || !replica.written) return false;
     connection.checkWrites();
     this.#holdsLock ||= lock.tryTake();
@@ -60,7 +60,7 @@ export class WriteAccess {
    * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, `mayOnlyRead`
    */
   *take(): Steps {
-    const { connection, lock, machine } = this.#parts;
+    const { connection, lock, machine } = this.#deps;
     connection.checkWrites();
     // During a handover the write waits: the next leader may accept it.
     if (!machine.transferring) this.#refuseUnwelcome();
@@ -82,7 +82,7 @@ export class WriteAccess {
    * reach Raft behind the handover and be lost. @throws DqliteError `notLeader`
    */
   *untilHandedOver(): Steps {
-    const { leaderWatch, machine, task } = this.#parts;
+    const { leaderWatch, machine, task } = this.#deps;
     while (machine.transferring) {
       if (!leaderWatch.pending) throw DqliteError.of('notLeader');
       yield* task.pause((waiter) => leaderWatch.wait(waiter), 'notLeader');
@@ -94,7 +94,7 @@ export class WriteAccess {
    * @throws DqliteError `notLeader`: the database stays as it was. Also when others have written since the transaction began
    */
   *publish(steps: PublishSteps): Steps<readonly SpeculativeTransaction[]> {
-    const { clock, task } = this.#parts;
+    const { clock, task } = this.#deps;
     try {
       for (;;) {
         yield* this.untilHandedOver();
@@ -113,8 +113,8 @@ export class WriteAccess {
   keepLock(keep: boolean): void {
     if (this.#holdsLock === keep) return;
     this.#holdsLock = keep;
-    if (keep) this.#parts.lock.seize();
-    else this.#parts.lock.release();
+    if (keep) this.#deps.lock.seize();
+    else this.#deps.lock.release();
   }
 
   /**
@@ -122,7 +122,7 @@ export class WriteAccess {
    * @throws DqliteError `busy`, `notLeader`, or those of the write
    */
   *inTurn<Result>(write: () => Steps<Result>): Steps<Result> {
-    const { turn } = this.#parts;
+    const { turn } = this.#deps;
     if (!turn.tryTake()) yield* this.#waitFor(turn);
     try {
       return yield* write();
@@ -136,7 +136,7 @@ export class WriteAccess {
    * every transaction reads the first page.
    */
   tryTakeEarly(version: Version): boolean {
-    const { lock, machine, replica } = this.#parts;
+    const { lock, machine, replica } = this.#deps;
     const { database } = replica;
     const isSame = database.slotOf(1, version) === database.slotOf(1, database.head);
     if (machine.transferring || !isSame) return false;
@@ -151,7 +151,7 @@ export class WriteAccess {
    */
   *takeAfter(version: Version, touched: Uint8Array): Steps<number> {
     yield* this.take();
-    const { head, store } = this.#parts.replica.database;
+    const { head, store } = this.#deps.replica.database;
     const pages = new TouchedPages(touched);
     let count = 0;
     for (const page of changedPages(store, head, version.number)) {
@@ -161,21 +161,21 @@ export class WriteAccess {
   }
 
   *#waitForLock(): Steps {
-    yield* this.#waitFor(this.#parts.lock);
+    yield* this.#waitFor(this.#deps.lock);
     this.#holdsLock = true;
     // The session before may have released the lock because leadership is lost. This session hears of the loss later.
-    if (this.#parts.isLost()) throw DqliteError.of('notLeader');
+    if (this.#deps.isLost()) throw DqliteError.of('notLeader');
   }
 
   *#waitFor(lock: WriteLock): Steps {
-    const { busyTimeoutMs } = this.#parts.limits;
+    const { busyTimeoutMs } = this.#deps.limits;
     if (busyTimeoutMs === 0 && lock.held) throw DqliteError.of('busy');
-    yield* this.#parts.task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
+    yield* this.#deps.task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
   }
 
   /** A write would not fit on a full disk. The first write to a database creates it. */
   #refuseUnwelcome(): void {
-    const { machine, replica } = this.#parts;
+    const { machine, replica } = this.#deps;
     if (machine.refusesWrites) throw DqliteError.of('diskFull');
     if (!replica.written && !machine.mayCreate) throw DqliteError.of('tooManyDatabases');
   }
@@ -195,7 +195,7 @@ export class WriteAccess {
    * @throws SQLite's "database is locked", then
    */
   checkUnchanged(version: Connection['version']): void {
-    const { connection, replica } = this.#parts;
+    const { connection, replica } = this.#deps;
     if (version === undefined || version === replica.database.head) return;
     this.keepLock(false);
     connection.setCounts({ ...connection.counts(), changes: 0n });

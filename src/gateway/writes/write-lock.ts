@@ -17,16 +17,16 @@ export interface WriteLocks {
  * time limit. Nobody gets it while too many transactions of the database wait to be committed.
  */
 export class WriteLock {
-  readonly #replica: Pick<Replica, 'hasRoom'>;
+  readonly #replica: Pick<Replica, 'hasCapacity'>;
   readonly #clock: Clock;
   readonly #queue = new Set<QueuedWriter>();
   #held = false;
   #handingOut = false;
 
-  constructor(replica: Pick<Replica, 'hasRoom' | 'onRoom'>, clock: Clock) {
+  constructor(replica: Pick<Replica, 'hasCapacity' | 'onCapacity'>, clock: Clock) {
     this.#replica = replica;
     this.#clock = clock;
-    replica.onRoom = () => this.#handOut();
+    replica.onCapacity = () => this.#handOut();
   }
 
   /** Sessions that wait for the lock. */
@@ -41,7 +41,7 @@ export class WriteLock {
 
   /** Takes the lock if it is free and no session waits for it. */
   tryTake(): boolean {
-    if (this.#held || this.#queue.size > 0 || !this.#replica.hasRoom) return false;
+    if (this.#held || this.#queue.size > 0 || !this.#replica.hasCapacity) return false;
     this.#held = true;
     return true;
   }
@@ -70,7 +70,7 @@ export class WriteLock {
     this.#handingOut = true;
     try {
       for (const next of this.#queue) {
-        if (this.#held || !this.#replica.hasRoom) break;
+        if (this.#held || !this.#replica.hasCapacity) break;
         this.#held = true;
         next.resume();
       }

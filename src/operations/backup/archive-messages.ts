@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { ArchiveProgress, ArchiveWriterParts } from '../../archive/archive-writer.ts';
+import type { ArchiveProgress, ArchiveWriterDependencies } from '../../archive/archive-writer.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import type { Instant } from '../../base/ids.ts';
 
@@ -19,7 +19,7 @@ export interface ArchiveThreadData {
 
 /** The questions that only the main thread can answer: it has the databases, and connections to the other servers. */
 export type Questions = Pick<
-  ArchiveWriterParts,
+  ArchiveWriterDependencies,
   'newestEntry' | 'membersKnowFormat' | 'digestDatabases'
 >;
 

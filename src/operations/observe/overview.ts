@@ -42,7 +42,7 @@ export type ClusterOverview = {
 };
 
 /** What `overviewOf` looks at. */
-export interface OverviewParts {
+export interface OverviewDependencies {
   readonly cluster: string | undefined;
   readonly servers: readonly Server[];
   /** The report of each member that answers. Null: it answers, but is a C server or an older version. */
@@ -56,9 +56,9 @@ export interface OverviewParts {
 }
 
 /** Puts together what all members say. */
-export function overviewOf(parts: OverviewParts): ClusterOverview {
-  const { cluster, reports, servers } = parts;
-  const members = servers.map((server) => memberOf(server, parts));
+export function overviewOf(deps: OverviewDependencies): ClusterOverview {
+  const { cluster, reports, servers } = deps;
+  const members = servers.map((server) => memberOf(server, deps));
   const known = [...reports.values()].flatMap((report) => report?.leader ?? []);
   // A leader that does not answer may have died: the others have not noticed yet.
   const leader = known.find(({ id }) => reports.has(id));
@@ -72,12 +72,12 @@ export function overviewOf(parts: OverviewParts): ClusterOverview {
   const serves = leader !== undefined && reports.get(leader.id)?.isWitness !== true;
   const survives = serves && spare >= 0 ? spare : undefined;
   const overview = { cluster, leader, members, survives };
-  return { ...overview, advice: adviceFor(overview, parts.waitsBecause) };
+  return { ...overview, advice: adviceFor(overview, deps.waitsBecause) };
 }
 
 function memberOf(
   { id, address, role }: Server,
-  { empty, logs, reports, servers }: OverviewParts,
+  { empty, logs, reports, servers }: OverviewDependencies,
 ): MemberOverview {
   const report = reports.get(id);
   const log = logs.find((one) => one.id === id);

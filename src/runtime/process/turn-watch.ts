@@ -17,7 +17,7 @@ export type LongTurn = {
 };
 
 /** What a watch works with. */
-export interface TurnWatchParts {
+export interface TurnWatchDependencies {
   readonly clock: Pick<Clock, 'after' | 'now'>;
   /** Undefined: the system does not tell. */
   readonly times: () => ThreadTimes | undefined;
@@ -48,7 +48,7 @@ interface Collection {
 
 /** Measures the longest turn of the event loop of one thread in the last minute. */
 export class TurnWatch {
-  readonly #parts: TurnWatchParts;
+  readonly #deps: TurnWatchDependencies;
   /** Of the last minute, each longer than all that came later: the first one is the longest. */
   readonly #turns: Turn[] = [];
   readonly #collections: Collection[] = [];
@@ -56,10 +56,10 @@ export class TurnWatch {
   #dueAt: Instant;
   #before: ThreadTimes | undefined;
 
-  constructor(parts: TurnWatchParts) {
-    this.#parts = parts;
-    this.#dueAt = parts.clock.now();
-    this.#before = parts.times();
+  constructor(deps: TurnWatchDependencies) {
+    this.#deps = deps;
+    this.#dueAt = deps.clock.now();
+    this.#before = deps.times();
     this.#lookIn(lookEveryMs);
   }
 
@@ -78,17 +78,17 @@ export class TurnWatch {
 
   close(): void {
     this.#timer?.cancel();
-    this.#parts.onClose?.();
+    this.#deps.onClose?.();
   }
 
   #lookIn(ms: number): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     this.#dueAt = (clock.now() + ms) as Instant;
     this.#timer = clock.after(ms, () => this.#look(ms));
   }
 
   #look(everyMs: number): void {
-    const { clock, times } = this.#parts;
+    const { clock, times } = this.#deps;
     const until = clock.now();
     const now = times();
     const spent = now && this.#before && difference(now, this.#before);
@@ -103,7 +103,7 @@ export class TurnWatch {
   }
 
   #forget(): void {
-    const since = this.#parts.clock.now() - rememberedMs;
+    const since = this.#deps.clock.now() - rememberedMs;
     for (const list of [this.#turns, this.#collections]) {
       while ((list[0]?.until ?? since) < since) list.shift();
     }
@@ -133,7 +133,7 @@ function difference(now: ThreadTimes, before: ThreadTimes): ThreadTimes {
 
 /** Watches the thread that calls this. The watch does not keep the thread alive. */
 export function watchTurns(): TurnWatch {
-  const clock: TurnWatchParts['clock'] = {
+  const clock: TurnWatchDependencies['clock'] = {
     now: nodeClock.now,
     after(delayMs, run) {
       const timer = setTimeout(run, delayMs).unref();

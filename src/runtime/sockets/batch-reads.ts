@@ -84,7 +84,7 @@ class BatchReads {
   }
 }
 
-interface BatchReadingParts {
+interface BatchReadingDependencies {
   readonly handle: SocketHandle;
   readonly reader: InstanceType<NativeAddon['SocketReader']>;
   readonly number: number;
@@ -101,12 +101,12 @@ class BatchReading implements Reading {
   readonly #leave: () => void;
   #left = false;
 
-  constructor(parts: BatchReadingParts) {
-    this.receive = parts.receive;
-    this.#reader = parts.reader;
-    this.#number = parts.number;
-    this.#leave = parts.leave;
-    this.socket = new UnreadSocket(parts.handle, () => this.#end());
+  constructor(deps: BatchReadingDependencies) {
+    this.receive = deps.receive;
+    this.#reader = deps.reader;
+    this.#number = deps.number;
+    this.#leave = deps.leave;
+    this.socket = new UnreadSocket(deps.handle, () => this.#end());
   }
 
   pause(): void {

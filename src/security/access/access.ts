@@ -28,8 +28,8 @@ const REFUSAL_AFTER_MS = 1000;
 /** The result of a login: who the user is, or why he is not let in. */
 export type Login = Identity | 'wrong' | 'later';
 
-/** The parts that `Access` works with. */
-export interface AccessParts {
+/** The dependencies of `Access`. */
+export interface AccessDependencies {
   readonly audit: Audit;
   readonly lockout: Lockout;
   readonly logger: Logger;
@@ -52,16 +52,16 @@ export class Access {
   onChange: () => void = () => {};
 
   /** @throws UsageError when the file cannot be used */
-  static async open(path: string, parts: AccessParts): Promise<Access> {
-    return new Access(path, await readEntries(path), parts);
+  static async open(path: string, deps: AccessDependencies): Promise<Access> {
+    return new Access(path, await readEntries(path), deps);
   }
 
-  private constructor(path: string, entries: AccessEntries, parts: AccessParts) {
+  private constructor(path: string, entries: AccessEntries, deps: AccessDependencies) {
     this.#path = path;
     this.#entries = entries;
-    this.#audit = parts.audit;
-    this.#lockout = parts.lockout;
-    this.#logger = parts.logger;
+    this.#audit = deps.audit;
+    this.#lockout = deps.lockout;
+    this.#logger = deps.logger;
     this.#watch = new FileWatch([path], () => void this.reload());
   }
 

@@ -14,7 +14,7 @@ import {
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
 import { Audit } from '../../operations/observe/audit.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
-import type { Access, AccessParts } from './access.ts';
+import type { Access, AccessDependencies } from './access.ts';
 import { Lockout } from './lockout.ts';
 import type { Tokens } from './tokens.ts';
 
@@ -50,7 +50,8 @@ export class ClientAccess {
   ): Promise<ClientAccess> {
     const audit = new Audit(logger);
     const lockout = new Lockout({
-      ...{ clock: nodeClock, maxWrongPasswords },
+      clock: nodeClock,
+      maxWrongPasswords,
       onLocked: (client) => audit.record('locked out', { client }),
     });
     const parts = { audit, lockout, logger };
@@ -69,7 +70,7 @@ export class ClientAccess {
   private constructor(
     access: Access | undefined,
     tokens: Tokens | undefined,
-    { audit, lockout }: AccessParts,
+    { audit, lockout }: AccessDependencies,
   ) {
     this.#access = access;
     this.#tokens = tokens;
@@ -149,7 +150,7 @@ export class ClientAccess {
   readonly identifyGrant = (grant: Grant): Identity =>
     new TokenIdentity(grant, () => !hasExpired(grant, Date.now()));
 
-  /** Checks a password or a token: see `SharedParts.logIn`. */
+  /** Checks a password or a token: see `SharedDependencies.logIn`. */
   readonly logIn = async (login: Login, client: string): Promise<Identity | undefined> => {
     if (login.user === '' && this.#tokens !== undefined) {
       return this.#tokens.logIn(login.password, client);

@@ -2,8 +2,8 @@ import { lookup } from 'node:dns/promises';
 import { networkOf, networkOfHost, parseAddress } from '../../base/address.ts';
 import type { Clock } from '../../base/clock.ts';
 
-/** The parts that `Lockout` works with. */
-export interface LockoutParts {
+/** The dependencies of `Lockout`. */
+export interface LockoutDependencies {
   readonly clock: Pick<Clock, 'now'>;
   /** Wrong passwords in a second that one address may send. */
   readonly maxWrongPasswords: number;
@@ -34,20 +34,20 @@ interface Tries {
 export class Lockout {
   /** The addresses of all members. They may have names instead of IP addresses. */
   memberAddresses: () => readonly string[] = () => [];
-  readonly #parts: LockoutParts;
+  readonly #deps: LockoutDependencies;
   readonly #tries = new Recent<Tries>();
   /** When a client of the address was let in. */
   readonly #known = new Recent<number>();
 
-  constructor(parts: LockoutParts) {
-    this.#parts = parts;
+  constructor(deps: LockoutDependencies) {
+    this.#deps = deps;
   }
 
   /** Whether new connections from this IP address are closed. */
   isLocked(ip: string): boolean {
     if (this.#tries.size === 0) return false;
     const tries = this.#tries.get(networkOfHost(ip));
-    return tries !== undefined && tries.lockedUntil > this.#parts.clock.now();
+    return tries !== undefined && tries.lockedUntil > this.#deps.clock.now();
   }
 
   /** A client from this address has shown who it is. */
@@ -58,7 +58,7 @@ export class Lockout {
   /** A client from this address has sent a wrong password. */
   wrongPassword(address: string): void {
     const network = networkOf(address);
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     if (now - (this.#known.get(network) ?? never) < KNOWN_MS) return;
     const tries = this.#tries.get(network) ?? { count: 0, windowBeganAt: now, lockedUntil: never };
     if (now - tries.windowBeganAt >= WINDOW_MS) {
@@ -67,15 +67,15 @@ export class Lockout {
     }
     tries.count++;
     this.#tries.set(network, tries);
-    if (tries.count <= this.#parts.maxWrongPasswords || tries.lockedUntil > now) return;
+    if (tries.count <= this.#deps.maxWrongPasswords || tries.lockedUntil > now) return;
     const isNew = now - tries.lockedUntil > QUIET_MS;
     tries.lockedUntil = now + LOCKED_MS;
-    if (isNew) this.#parts.onLocked(address);
+    if (isNew) this.#deps.onLocked(address);
     void this.#releaseMember(network);
   }
 
   #know(network: string): void {
-    this.#known.set(network, this.#parts.clock.now());
+    this.#known.set(network, this.#deps.clock.now());
     this.#tries.delete(network);
   }
 

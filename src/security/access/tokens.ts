@@ -4,7 +4,7 @@ import { DqliteError, UsageError } from '../../base/errors.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
-import type { AccessParts } from './access.ts';
+import type { AccessDependencies } from './access.ts';
 import { ClaimMistake, grantOf } from './token-claims.ts';
 import { readTokenKeys, type TokenKeys } from './token-keys.ts';
 
@@ -25,26 +25,26 @@ interface Refusal {
 /** Checks signed tokens (JWT). The keys are read again when their files change, and the tokens of a removed key end at once. */
 export class Tokens {
   readonly #paths: readonly string[];
-  readonly #parts: AccessParts;
+  readonly #deps: AccessDependencies;
   readonly #watch: FileWatch;
   readonly #checked = new Map<string, Identity>();
   #keys: TokenKeys;
 
   /** @throws UsageError when a file cannot be used */
-  static async open(paths: readonly string[], parts: AccessParts): Promise<Tokens> {
-    return new Tokens(paths, await readTokenKeys(paths), parts);
+  static async open(paths: readonly string[], deps: AccessDependencies): Promise<Tokens> {
+    return new Tokens(paths, await readTokenKeys(paths), deps);
   }
 
-  private constructor(paths: readonly string[], keys: TokenKeys, parts: AccessParts) {
+  private constructor(paths: readonly string[], keys: TokenKeys, deps: AccessDependencies) {
     this.#paths = paths;
     this.#keys = keys;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#watch = new FileWatch(paths, () => void this.reload());
   }
 
   /** @param client its address @throws DqliteError `wrongToken` */
   async logIn(token: string, client: string): Promise<Identity> {
-    const { audit, lockout } = this.#parts;
+    const { audit, lockout } = this.#deps;
     const known = this.#checked.get(token);
     const found = known?.rights?.known === true ? known : await this.#check(token);
     if ('reason' in found) {
@@ -66,11 +66,11 @@ export class Tokens {
       const removed = [...this.#keys.keys()].filter((key) => !after.has(key));
       if (added.length + removed.length === 0) return;
       this.#keys = after;
-      this.#parts.audit.record('access changed', { file: this.#paths.join(), added, removed });
+      this.#deps.audit.record('access changed', { file: this.#paths.join(), added, removed });
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
       const message = 'the keys for tokens cannot be used: the old ones stay';
-      this.#parts.logger.error({ err: error }, message);
+      this.#deps.logger.error({ err: error }, message);
     }
   }
 

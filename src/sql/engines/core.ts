@@ -286,7 +286,10 @@ export class SqliteCore {
     const [source, target] = [from.name, to.name].map((name) => memory.cString(name));
     if (source === undefined || target === undefined) return 0;
     const backup = api.sqlite3_backup_init(
-      ...[to.connection.pointer, target, from.connection.pointer, source],
+      to.connection.pointer,
+      target,
+      from.connection.pointer,
+      source,
     );
     memory.free(source);
     memory.free(target);

@@ -24,7 +24,7 @@ const memoryMethodsBytes = 32;
 const memoryMethodAt = { xMalloc: 0, xRealloc: 8 } as const;
 
 /** What the guard needs of a build whose SQLite is not initialized yet. */
-export interface StackGuardParts {
+export interface StackGuardDependencies {
   readonly memory: WasmMemory;
   readonly table: WebAssembly.Table;
   /** `sqlite3_config` with one pointer. */
@@ -48,15 +48,15 @@ export class StackGuard {
   #checkedBytes = 0;
   #refused = false;
 
-  constructor(parts: StackGuardParts) {
-    const { memory, table, stackPointer } = parts;
+  constructor(deps: StackGuardDependencies) {
+    const { memory, table, stackPointer } = deps;
     this.#top = stackPointer();
-    const methods = parts.stackAllocate(memoryMethodsBytes);
-    const code = parts.configure(configGetMalloc, methods);
+    const methods = deps.stackAllocate(memoryMethodsBytes);
+    const code = deps.configure(configGetMalloc, methods);
     assert(code === 0, 'SQLite tells its allocator');
     const malloc = memory.readUint32(methods + memoryMethodAt.xMalloc);
     const realloc = memory.readUint32(methods + memoryMethodAt.xRealloc);
-    parts.stackRestore(this.#top);
+    deps.stackRestore(this.#top);
     const guarded = instantiate('stackGuard', {
       malloc: table.get(malloc),
       realloc: table.get(realloc),

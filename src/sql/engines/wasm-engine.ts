@@ -7,7 +7,7 @@ import { SqliteCore } from './core.ts';
 import type { EngineHost } from './host.ts';
 import { defaultEngineLimits, type EngineLimits } from './limits.ts';
 
-export interface EngineParts {
+export interface EngineDependencies {
   readonly host: EngineHost;
   readonly limits?: Partial<EngineLimits>;
 }
@@ -24,7 +24,7 @@ export class WasmEngine implements Engine {
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
 
-  constructor(build: SqliteBuild, { host, limits }: EngineParts) {
+  constructor(build: SqliteBuild, { host, limits }: EngineDependencies) {
     this.build = build.name;
     this.#limits = { ...defaultEngineLimits, ...limits };
     this.#core = new SqliteCore(build, host, this.#limits);

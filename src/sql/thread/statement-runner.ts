@@ -31,7 +31,7 @@ const statementsTogether = 1000;
 const keptMemoryBytes = 64 * 1024 * 1024;
 
 /** What a runner is made of. */
-export interface StatementRunnerParts {
+export interface StatementRunnerDependencies {
   readonly engine: Engine;
   /** The engine's store, for the pages that statements write. */
   readonly store: PageStore;
@@ -47,7 +47,7 @@ export interface StatementRunnerParts {
 
 /** Runs the statements of an SQL thread, one at a time. */
 export class StatementRunner {
-  readonly #parts: StatementRunnerParts;
+  readonly #deps: StatementRunnerDependencies;
   /** By the number of the database. */
   readonly #databases = new Map<number, OpenView>();
   /** The connection of the session whose explicit transaction is on this thread. */
@@ -60,14 +60,14 @@ export class StatementRunner {
   /** How many bytes of the text belong to the statements before the failed one. */
   #takenBefore = 0;
 
-  constructor(parts: StatementRunnerParts) {
-    this.#parts = parts;
-    parts.store.leading = true;
+  constructor(deps: StatementRunnerDependencies) {
+    this.#deps = deps;
+    deps.store.leading = true;
   }
 
   run(job: Job): void {
-    this.#parts.pages.follow(job.changes);
-    this.#parts.store.memory.frames.addSpares(job.changes.spares);
+    this.#deps.pages.follow(job.changes);
+    this.#deps.store.memory.frames.addSpares(job.changes.spares);
     this.#takenBefore = 0;
     if (this.#transaction === undefined) this.#useSpillFile(job.changes.spill);
     this.#report(job.id, () => {
@@ -83,7 +83,7 @@ export class StatementRunner {
   }
 
   #useSpillFile(descriptor: number | undefined): void {
-    const { spillFile, store } = this.#parts;
+    const { spillFile, store } = this.#deps;
     const { spillWriter } = store.memory;
     if (spillWriter === undefined || spillWriter.file?.descriptor === descriptor) return;
     spillWriter.file = descriptor === undefined ? undefined : spillFile?.(descriptor);
@@ -94,9 +94,9 @@ export class StatementRunner {
     this.#takenBefore = before.sql;
     try {
       used.connection.setCounts(job.counts);
-      return startStatement(job, used, this.#parts.post, before, this.#keptInsert.take(job.sql));
+      return startStatement(job, used, this.#deps.post, before, this.#keptInsert.take(job.sql));
     } catch (error) {
-      if (!this.#parts.engine.broken) this.#failedCounts = used.connection.counts();
+      if (!this.#deps.engine.broken) this.#failedCounts = used.connection.counts();
       this.#end(used, undefined);
       throw error;
     }
@@ -137,13 +137,13 @@ export class StatementRunner {
     try {
       run();
     } catch (error) {
-      const { broken } = this.#parts.engine;
+      const { broken } = this.#deps.engine;
       const expected = error instanceof DqliteError;
       if (!expected && !broken) throw error;
       const failure = expected ? error : DqliteError.of('engineRestarted');
       const counts = this.#failedCounts;
       this.#failedCounts = undefined;
-      this.#parts.post({ type: 'failed', id, ...this.#reasonOf(failure), counts, ...this.#left() });
+      this.#deps.post({ type: 'failed', id, ...this.#reasonOf(failure), counts, ...this.#left() });
     }
   }
 
@@ -153,7 +153,7 @@ export class StatementRunner {
 
   /** What a statement has left behind. */
   #left(): Pick<Done, 'open' | 'hasVersion' | 'writing' | 'settings' | 'spent'> {
-    const { engine, isSpent } = this.#parts;
+    const { engine, isSpent } = this.#deps;
     const transaction = this.#transaction;
     return {
       open: transaction !== undefined,
@@ -170,7 +170,7 @@ export class StatementRunner {
       if (connection.version === undefined) view.show(job.version);
       return this.#transaction;
     }
-    const { engine, pages, store } = this.#parts;
+    const { engine, pages, store } = this.#deps;
     const { name, number } = job.database;
     let open = this.#databases.get(number);
     if (open === undefined) {
@@ -203,7 +203,7 @@ export class StatementRunner {
   }
 
   #shouldStop({ stop }: Job): boolean {
-    this.#parts.onProgress?.();
+    this.#deps.onProgress?.();
     return stop[0] === 1;
   }
 
@@ -217,7 +217,7 @@ export class StatementRunner {
           this.#paused = running;
           return;
         }
-        end = sendSlice(running, this.#parts.post);
+        end = sendSlice(running, this.#deps.post);
       }
       // Without a failure the client would wait for the rest of the rows.
       if (end === 'part') throw DqliteError.of('interrupted');
@@ -237,7 +237,7 @@ export class StatementRunner {
     const written = ended ? view.takeWritten() : undefined;
     this.#end(running.used, running);
     const { details, job, taken } = running;
-    this.#parts.post({
+    this.#deps.post({
       type: 'done',
       id: job.id,
       written,
@@ -253,7 +253,7 @@ export class StatementRunner {
 
   /** After a statement: frees it, and the connection unless it is needed again. */
   #end(used: Used, running: RunningStatement | undefined): void {
-    if (this.#parts.engine.broken) return;
+    if (this.#deps.engine.broken) return;
     const goesOn = used === this.#transaction && !used.connection.autocommit;
     if (goesOn && running?.job.kind === 'write')
       this.#keptInsert.offer(running.statement, running.job.sql);

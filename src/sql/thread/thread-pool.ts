@@ -32,7 +32,7 @@ export interface SqlThreadEvents {
 export type CreateSqlThread = (events: SqlThreadEvents, turn: Int32Array) => SqlThread;
 
 /** What a pool is made of. */
-export interface ThreadPoolParts {
+export interface ThreadPoolDependencies {
   readonly createThread: CreateSqlThread;
   readonly clock: Clock;
   readonly store: PageStore;
@@ -70,7 +70,7 @@ const reservedShare = 1 / 4;
  * so that the next long statement need not wait for a thread to start.
  */
 export class ThreadPool implements SqlThreads {
-  readonly #parts: ThreadPoolParts;
+  readonly #deps: ThreadPoolDependencies;
   readonly #threads = new Set<PooledThread>();
   /** Statements that wait for a thread, the oldest first. */
   readonly #queue = new Set<ThreadJob>();
@@ -82,18 +82,18 @@ export class ThreadPool implements SqlThreads {
   readonly #texts = new KnownTexts();
   /** Closes spill files whose pages were never published, because the client has gone. */
   readonly #unused = new FinalizationRegistry<Spill>((spill) =>
-    this.#parts.store.memory.spilled.close(spill),
+    this.#deps.store.memory.spilled.close(spill),
   );
   readonly #turns: Turns;
   #newestIsNext = true;
   #lastDatabase = 0;
   #lastId = 0;
 
-  constructor(parts: ThreadPoolParts) {
-    this.#parts = parts;
-    const { clock, hasRequests = () => false, processors = Number.POSITIVE_INFINITY } = parts;
+  constructor(deps: ThreadPoolDependencies) {
+    this.#deps = deps;
+    const { clock, hasRequests = () => false, processors = Number.POSITIVE_INFINITY } = deps;
     this.#turns = new Turns(clock, processors, hasRequests);
-    parts.store.memory.isReadElsewhere = () =>
+    deps.store.memory.isReadElsewhere = () =>
       [...this.#threads].some(({ job }) => job !== undefined);
   }
 
@@ -145,7 +145,7 @@ export class ThreadPool implements SqlThreads {
       this.#post(job, job.begins());
     }
     const isWanted = free.length === 0 && (this.#threads.size > 0 || this.#queue.size > 0);
-    const mayStart = this.#starting === undefined && this.#threads.size < this.#parts.maxThreads;
+    const mayStart = this.#starting === undefined && this.#threads.size < this.#deps.maxThreads;
     if (isWanted && mayStart) this.#start();
   }
 
@@ -158,7 +158,7 @@ export class ThreadPool implements SqlThreads {
    */
   #takeNext(mayHave: (job: ThreadJob) => boolean): ThreadJob | undefined {
     if (this.#queue.size === 0) return undefined;
-    const { maxThreads } = this.#parts;
+    const { maxThreads } = this.#deps;
     const counts = new Map<string, number>();
     let free = maxThreads;
     for (const { job } of this.#threads) {
@@ -194,13 +194,13 @@ export class ThreadPool implements SqlThreads {
     const thread = this.#threadOf(job);
     if (thread === undefined) return;
     thread.statement = next;
-    job.beganAt = this.#parts.clock.now();
+    job.beganAt = this.#deps.clock.now();
     const { id, stop } = job;
     const named = { number: this.#numberOf(database), name: database.name };
     const mayWrite = next.kind === 'write' || next.transaction !== undefined;
     const wasShort = this.#texts.wasShort(next);
     const spill = mayWrite ? this.#spillFor(thread)?.file.descriptor : undefined;
-    const changes = { ...thread.takeChanges(this.#parts.store), spill };
+    const changes = { ...thread.takeChanges(this.#deps.store), spill };
     const shared = database.shared(version);
     const whole = { ...statement, id, stop, changes, database: named, version: shared };
     this.#turns.begin(thread.turn, { client, locks: mayWrite, wasShort });
@@ -223,7 +223,7 @@ export class ThreadPool implements SqlThreads {
 
   /** The file for the pages that a thread writes. It has one until it has used it. */
   #spillFor(thread: PooledThread): Spill | undefined {
-    thread.spill ??= this.#parts.store.memory.spilled.open();
+    thread.spill ??= this.#deps.store.memory.spilled.open();
     return thread.spill;
   }
 
@@ -239,17 +239,17 @@ export class ThreadPool implements SqlThreads {
 
   #start(): void {
     const thread = new PooledThread(new TurnTaker(), (created) =>
-      this.#parts.createThread(
+      this.#deps.createThread(
         {
           ready: () => this.#started(created),
           heard: (message) => this.#heard(created, message),
-          cannotRead: (slot) => this.#parts.store.memory.tryAgain(slot),
+          cannotRead: (slot) => this.#deps.store.memory.tryAgain(slot),
           ended: () => this.#ended(created),
         },
         created.turn.words,
       ),
     );
-    this.#parts.store.memory.eviction.readers.add(thread.reader);
+    this.#deps.store.memory.eviction.readers.add(thread.reader);
     this.#threads.add(thread);
     this.#starting = thread;
   }
@@ -282,24 +282,24 @@ export class ThreadPool implements SqlThreads {
   /** Remembers how long a statement has taken. */
   #remember({ statement }: PooledThread, { beganAt }: ThreadJob): void {
     if (statement === undefined || beganAt === undefined || statement.kind === 'inspect') return;
-    this.#texts.ran(statement, this.#parts.clock.now() - beganAt);
+    this.#texts.ran(statement, this.#deps.clock.now() - beganAt);
   }
 
   /** The thread has no statement any more. */
   #free(thread: PooledThread): void {
     thread.job = undefined;
-    thread.endedAt = this.#parts.clock.now();
+    thread.endedAt = this.#deps.clock.now();
     if (thread.spent) this.#retire(thread);
     else this.#retireLater(thread);
   }
 
   #retireLater(thread: PooledThread): void {
-    thread.idle = this.#parts.clock.after(idleMs.many, () => this.#retireIfSpare(thread));
+    thread.idle = this.#deps.clock.after(idleMs.many, () => this.#retireIfSpare(thread));
   }
 
   #retireIfSpare(thread: PooledThread): void {
     if (thread.job !== undefined) return;
-    const { clock, waitingThreads = 1 } = this.#parts;
+    const { clock, waitingThreads = 1 } = this.#deps;
     const idle = [...this.#threads].filter(({ job }) => job === undefined).length;
     const mayStay = clock.now() - thread.endedAt < idleMs.some ? waitingThreads : 1;
     if (idle > mayStay || this.#keptSlabs(thread) > mostKeptSlabs) this.#retire(thread);
@@ -308,7 +308,7 @@ export class ThreadPool implements SqlThreads {
 
   /** The thread hears only with its next statement which slabs were given back. Until then their memory is not free. */
   #keptSlabs(thread: PooledThread): number {
-    const { frames } = this.#parts.store.memory;
+    const { frames } = this.#deps.store.memory;
     return frames.changesSince(thread.seenSlabs).filter(({ slab }) => slab === undefined).length;
   }
 
@@ -321,7 +321,7 @@ export class ThreadPool implements SqlThreads {
   }
 
   #ended(thread: PooledThread): void {
-    const { memory } = this.#parts.store;
+    const { memory } = this.#deps.store;
     memory.eviction.readers.delete(thread.reader);
     if (thread.spill !== undefined) memory.spilled.close(thread.spill);
     if (this.#retired.delete(thread)) {
@@ -348,7 +348,7 @@ export class ThreadPool implements SqlThreads {
     thread?.handle.post({ type: 'more', id: job.id });
     const statement = thread?.statement;
     const keepsTransaction = job.open && !job.abandoned && statement?.kind === 'read';
-    this.#parts.clock.after(
+    this.#deps.clock.after(
       keepsTransaction ? stopWithinMs.readInTransaction : stopWithinMs.usual,
       () => {
         // The next statement of the transaction may run by now.

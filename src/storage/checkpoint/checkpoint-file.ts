@@ -93,16 +93,16 @@ export class CheckpointFile {
     }
   }
 
-  private constructor(parts: OpenedFile) {
-    this.#checksum = parts.disk.crc ?? crc;
-    this.#path = parts.path;
-    this.#reading = parts.reading;
-    this.#writing = parts.writing;
-    this.#blocks = parts.blocks;
-    this.#current = parts.current;
-    this.#nextNumber = parts.current.number + 1;
-    const from = { path: parts.path, file: parts.reading, checksum: this.#checksum };
-    this.#checking = claimBlocks(from, parts.current, parts.blocks);
+  private constructor(deps: OpenedFile) {
+    this.#checksum = deps.disk.crc ?? crc;
+    this.#path = deps.path;
+    this.#reading = deps.reading;
+    this.#writing = deps.writing;
+    this.#blocks = deps.blocks;
+    this.#current = deps.current;
+    this.#nextNumber = deps.current.number + 1;
+    const from = { path: deps.path, file: deps.reading, checksum: this.#checksum };
+    this.#checking = claimBlocks(from, deps.current, deps.blocks);
   }
 
   /**

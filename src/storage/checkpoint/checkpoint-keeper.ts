@@ -20,8 +20,8 @@ import type { GenerationReader } from './generation-reader.ts';
 import type { OnMeta } from './load-generation.ts';
 import { removedCheckpoint } from './remove-checkpoint.ts';
 
-/** What a `CheckpointKeeper` needs. */
-export interface CheckpointKeeperParts {
+/** The dependencies of `CheckpointKeeper`. */
+export interface CheckpointKeeperDependencies {
   readonly disk: Disk;
   readonly directory: string;
   readonly clock: Clock;
@@ -49,7 +49,7 @@ const tablesPerTurn = 64;
  * The state machine may need the file, because not all pages are in memory. Then the file stays.
  */
 export class CheckpointKeeper {
-  readonly #parts: CheckpointKeeperParts;
+  readonly #deps: CheckpointKeeperDependencies;
   readonly #path: string;
   #file: CheckpointFile | undefined;
   #closed = false;
@@ -61,9 +61,9 @@ export class CheckpointKeeper {
   /** One change after the other. */
   #turn: Promise<void> = Promise.resolve();
 
-  constructor(parts: CheckpointKeeperParts) {
-    this.#parts = parts;
-    this.#path = join(parts.directory, checkpointName);
+  constructor(deps: CheckpointKeeperDependencies) {
+    this.#deps = deps;
+    this.#path = join(deps.directory, checkpointName);
   }
 
   /**
@@ -73,10 +73,10 @@ export class CheckpointKeeper {
   async open(names: readonly string[], onMeta?: OnMeta): Promise<void> {
     if (this.#file !== undefined || !names.includes(checkpointName)) return;
     try {
-      this.#use(await CheckpointFile.open(this.#parts.disk, this.#path, onMeta));
+      this.#use(await CheckpointFile.open(this.#deps.disk, this.#path, onMeta));
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      const { logger } = this.#parts;
+      const { logger } = this.#deps;
       logger.warn({ err: error }, 'the checkpoint is damaged: the server starts from a snapshot');
       await this.#removeFile();
     }
@@ -87,7 +87,7 @@ export class CheckpointKeeper {
    * @throws StorageError when the file is damaged. It is removed, and the server has to start again
    */
   async #checkBlocks(): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     try {
       while (!this.#closed && this.#file?.checkSomeBlocks() === false) await nextTurn(clock);
     } catch (error) {
@@ -122,7 +122,7 @@ export class CheckpointKeeper {
       reader: file.read(),
       hold: () => this.#hold(file),
       failed: async (error) => {
-        this.#parts.logger.error({ err: error }, 'the checkpoint cannot be read');
+        this.#deps.logger.error({ err: error }, 'the checkpoint cannot be read');
         await this.dropUnneeded();
       },
     });
@@ -141,7 +141,7 @@ export class CheckpointKeeper {
     meta: SnapshotMeta,
     chunks: AsyncIterable<Uint8Array>,
   ): Promise<ReceivedCheckpoint | undefined> {
-    const { disk, directory, logger } = this.#parts;
+    const { disk, directory, logger } = this.#deps;
     this.#received++;
     const path = join(directory, `tmp-received-${this.#received}`);
     let file: CheckpointFile | undefined;
@@ -168,7 +168,7 @@ export class CheckpointKeeper {
     return this.#inTurn(async () => {
       if (this.#closed) return discard();
       await this.#remove();
-      const { disk, directory } = this.#parts;
+      const { disk, directory } = this.#deps;
       await disk.rename(path, this.#path);
       await disk.syncDirectory(directory);
       this.#use(file);
@@ -177,7 +177,7 @@ export class CheckpointKeeper {
 
   /** Whether databases like these have checkpoints. */
   takes({ changesSince, places, sizeBytes }: SnapshotData): boolean {
-    const isLarge = sizeBytes >= this.#parts.leastBytes || places !== undefined;
+    const isLarge = sizeBytes >= this.#deps.leastBytes || places !== undefined;
     return changesSince !== undefined && isLarge;
   }
 
@@ -211,7 +211,7 @@ export class CheckpointKeeper {
   async pageWith(checksum: number): Promise<StoredPage | undefined> {
     for (const { name, tables } of this.#file?.generation.databases.values() ?? []) {
       for (const [table, { entries }] of tables.entries()) {
-        if (table % tablesPerTurn === 0) await nextTurn(this.#parts.clock);
+        if (table % tablesPerTurn === 0) await nextTurn(this.#deps.clock);
         for (let i = 0; i < tablePages; i++) {
           if (entries[2 * i] === 0 || entries[2 * i + 1] !== checksum) continue;
           return { database: name, number: table * tablePages + i + 1, checksum };
@@ -288,7 +288,7 @@ export class CheckpointKeeper {
     this.#inTurn(async () => {
       if (!this.#closed && file === this.#file && file.isMostlyFree) await file.compact();
     }).catch((error) => {
-      this.#parts.logger.warn({ err: error }, 'the checkpoint could not become shorter');
+      this.#deps.logger.warn({ err: error }, 'the checkpoint could not become shorter');
     });
   }
 
@@ -299,13 +299,13 @@ export class CheckpointKeeper {
     const known = isKnown ? this.#known?.generation : undefined;
     // Nobody writes over the blocks of `known`: the state machine still holds it.
     const release = this.#hold(file);
-    const changes = await changedPlaces(known, file.generation, this.#parts.clock);
+    const changes = await changedPlaces(known, file.generation, this.#deps.clock);
     filed({ path: file.openPath, ...changes, release });
   }
 
   /** Returns the size of the changes. */
   async #write(meta: SnapshotMeta, changesSince: ChangesSince): Promise<number> {
-    const { disk, directory } = this.#parts;
+    const { disk, directory } = this.#deps;
     let file = this.#file;
     if (file === undefined) {
       await CheckpointFile.create(disk, this.#path, join(directory, `tmp-${checkpointName}`));
@@ -331,7 +331,7 @@ export class CheckpointKeeper {
   async #endAttempt(error: unknown): Promise<void> {
     const isFull = error instanceof DiskFullError;
     if (!isFull && (this.#file === undefined || this.#file.failed)) throw error;
-    if (!this.#closed) this.#parts.logger.warn({ err: error }, 'no checkpoint could be written');
+    if (!this.#closed) this.#deps.logger.warn({ err: error }, 'no checkpoint could be written');
     if (isFull && this.#needed === 0) await this.#remove();
   }
 
@@ -344,7 +344,7 @@ export class CheckpointKeeper {
   }
 
   async #removeFile(): Promise<void> {
-    const { disk, directory } = this.#parts;
+    const { disk, directory } = this.#deps;
     await disk.remove(this.#path);
     await disk.syncDirectory(directory);
   }

@@ -7,8 +7,8 @@ import { rejoin } from '../recovery/findings.ts';
 import { checkpointBlockBytes, tablePages } from './format.ts';
 import { type Generation, placeOf, type StoredDatabase } from './generation.ts';
 
-/** The parts of a `GenerationReader`. */
-export interface GenerationReaderParts {
+/** The dependencies of a `GenerationReader`. */
+export interface GenerationReaderDependencies {
   readonly path: string;
   readonly file: ReadableFile;
   readonly generation: Generation;
@@ -24,19 +24,19 @@ const longestGap = 8;
 
 /** Reads the pages of one checkpoint. */
 export class GenerationReader {
-  readonly #parts: GenerationReaderParts;
+  readonly #deps: GenerationReaderDependencies;
   #released = false;
 
-  constructor(parts: GenerationReaderParts) {
-    this.#parts = parts;
+  constructor(deps: GenerationReaderDependencies) {
+    this.#deps = deps;
   }
 
   get meta(): SnapshotMeta | undefined {
-    return this.#parts.generation.meta;
+    return this.#deps.generation.meta;
   }
 
   get databases(): Iterable<StoredDatabase> {
-    return this.#parts.generation.databases.values();
+    return this.#deps.generation.databases.values();
   }
 
   /**
@@ -83,7 +83,7 @@ export class GenerationReader {
   }
 
   release(): void {
-    if (!this.#released) this.#parts.release();
+    if (!this.#released) this.#deps.release();
     this.#released = true;
   }
 
@@ -94,7 +94,7 @@ export class GenerationReader {
     first: number,
     buffer: Buffer,
   ): Promise<Page[]> {
-    const { checksum, file, path } = this.#parts;
+    const { checksum, file, path } = this.#deps;
     const target = buffer.subarray(0, numbers.length * checkpointBlockBytes);
     const read = await file.read(target, first * checkpointBlockBytes);
     const pages: Page[] = [];

@@ -70,7 +70,7 @@ export class SegmentWriter {
   }
 
   /** Whether a batch of this size fits into the present segment. */
-  hasRoomFor(batchBytes: number): boolean {
+  hasCapacityFor(batchBytes: number): boolean {
     const current = this.#current;
     if (current === undefined) return false;
     const sizeBytes = isLarge(batchBytes, current) ? current.sizeBytes : current.zeroedBytes;
@@ -111,7 +111,7 @@ export class SegmentWriter {
     this.#filled = segmentHeaderBytes;
   }
 
-  /** Writes one batch; `hasRoomFor` must be true for it. Wait for a call to end before the next. */
+  /** Writes one batch; `hasCapacityFor` must be true for it. Wait for a call to end before the next. */
   append(entries: readonly Entry[]): Promise<void> {
     const current = this.#current;
     const size = batchBytes(entries);

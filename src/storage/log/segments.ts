@@ -87,7 +87,7 @@ export class Segments {
   async append(entries: readonly Entry[]): Promise<void> {
     assert(entries[0] === undefined || entries[0].index === this.#next, 'entries leave a gap');
     for (const { batch, sizeBytes } of batches(entries)) {
-      if (!this.#writer.hasRoomFor(sizeBytes) && !(await this.#writer.lengthenFor(sizeBytes))) {
+      if (!this.#writer.hasCapacityFor(sizeBytes) && !(await this.#writer.lengthenFor(sizeBytes))) {
         this.finishCurrent();
         await this.#writer.begin(await this.#spares.take(), sizeBytes);
       }

@@ -18,7 +18,7 @@ export interface Finding {
   readonly remedy?: readonly Repair[];
 }
 
-/** A change to the data directory. When a crash interrupts a repair, the next survey finds the rest of the work. */
+/** A change to the data directory. When a crash interrupts a repair, the next scan finds the rest of the work. */
 export type Repair =
   /** Removes a file without useful content: temporary, empty, or covered by a snapshot. */
   | { readonly kind: 'remove'; readonly path: string }

@@ -10,9 +10,9 @@ import { checkpointName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import type { Finding } from './findings.ts';
-import type { SegmentReport } from './segment-survey.ts';
-import { firstIndex, type Survey, survey } from './survey.ts';
-import type { SnapshotReport } from './survey-snapshots.ts';
+import { firstIndex, type Scan, scan } from './scan.ts';
+import type { SnapshotReport } from './scan-snapshots.ts';
+import type { SegmentReport } from './segment-scan.ts';
 
 /** What a data directory holds, and what is wrong with it. */
 export interface DirectoryReport {
@@ -41,7 +41,7 @@ export interface DirectoryReport {
 
 /** Reads and checks every file of a data directory, of dqlited or of C dqlite. Changes nothing. */
 export async function inspectDirectory(disk: Disk, directory: string): Promise<DirectoryReport> {
-  const found = await survey({ disk, directory, trailingEntries: undefined, allSnapshots: true });
+  const found = await scan({ disk, directory, trailingEntries: undefined, allSnapshots: true });
   const findings = [...found.findings];
   const { log, metadata } = found;
   return {
@@ -94,7 +94,7 @@ async function identityOrFinding(
   }
 }
 
-function newestConfiguration({ log, snapshot }: Survey): DirectoryReport['configuration'] {
+function newestConfiguration({ log, snapshot }: Scan): DirectoryReport['configuration'] {
   const { lastChange } = log;
   if (lastChange !== undefined && lastChange.index > (snapshot?.configurationIndex ?? 0)) {
     try {

@@ -10,7 +10,7 @@ export interface KeptData {
   readonly pagesStay?: boolean | undefined;
 }
 
-/** The entries that a survey has read. */
+/** The entries that a scan has read. */
 export class KeptEntries {
   /** Entries with their data. */
   entries: Entry[] = [];

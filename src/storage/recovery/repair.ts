@@ -5,7 +5,7 @@ import { closeSegmentFile } from '../log/segment-files.ts';
 import type { Repair } from './findings.ts';
 
 /**
- * Makes repairs in the given order; each is durable before the next begins. After a crash the next survey finds the repairs
+ * Makes repairs in the given order; each is durable before the next begins. After a crash the next scan finds the repairs
  * that are left. `nanoseconds`, the present time, becomes part of the names of files that are moved aside.
  */
 export async function carryOut(

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { parseFileName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
-import { survey } from './survey.ts';
+import { scan } from './scan.ts';
 
 /** Whether a data directory holds databases, or damage that hides whether it does. */
 export async function holdsWrites(disk: Disk, directory: string): Promise<boolean> {
   const options = { disk, directory, trailingEntries: 0, allSnapshots: true };
-  const { findings, log, snapshots } = await survey(options);
+  const { findings, log, snapshots } = await scan(options);
   return (
     snapshots.length > 0 ||
     findings.some(({ severity }) => severity === 'error') ||

@@ -1,14 +1,14 @@
 import { join } from 'node:path';
 import type { OpenSegment } from '../log/segment-names.ts';
 import { isUnwritten } from '../log/segment-reader.ts';
-import type { SegmentReport, SegmentSurveyOptions } from './segment-survey.ts';
+import type { LogScanOptions, SegmentReport } from './segment-scan.ts';
 
 /** Open segments that hold only zeros, by their names. */
 export type Unwritten = ReadonlyMap<string, SegmentReport>;
 
 /** Reads all open segments at the same time, each up to its first byte that is not zero. */
 export async function findUnwritten(
-  { directory, disk }: SegmentSurveyOptions,
+  { directory, disk }: LogScanOptions,
   open: readonly OpenSegment[],
 ): Promise<Unwritten> {
   const found = new Map<string, SegmentReport>();

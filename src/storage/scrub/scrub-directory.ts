@@ -8,7 +8,7 @@ import {
 import type { Disk } from '../disk/disk.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 import { scanSegment } from '../log/segment-reader.ts';
-import { examineSnapshot } from '../recovery/survey-snapshots.ts';
+import { examineSnapshot } from '../recovery/scan-snapshots.ts';
 import type { Damage } from './damage.ts';
 import { CheckpointScrub } from './scrub-checkpoint.ts';
 

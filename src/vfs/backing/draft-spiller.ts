@@ -49,7 +49,7 @@ export class DraftSpiller {
   }
 
   /** Resolves when others can come. Undefined: they can come now. */
-  untilRoom(): Promise<void> | undefined {
+  untilCapacity(): Promise<void> | undefined {
     return this.#isBehind() ? new Promise((resolve) => this.#waiting.push(resolve)) : undefined;
   }
 

@@ -234,12 +234,12 @@ export class FiledPages {
     await this.#readRun(block, Buffer.allocUnsafe(Math.min(count, longestRun) * pageBytes));
   }
 
-  /** Reads absent pages in the order of the file, until none is absent, `hasRoom` returns false, or the file is closed. */
-  async readAhead(hasRoom: () => boolean, pause: () => Promise<void>): Promise<void> {
+  /** Reads absent pages in the order of the file, until none is absent, `hasCapacity` returns false, or the file is closed. */
+  async readAhead(hasCapacity: () => boolean, pause: () => Promise<void>): Promise<void> {
     await this.listInSteps(pause);
     const buffer = Buffer.alloc(longestRun * pageBytes);
     for (let next = this.#absentFrom(1); next > 0; next = this.#absentFrom(next)) {
-      if (this.#closed || !hasRoom()) return;
+      if (this.#closed || !hasCapacity()) return;
       next = await this.#readRun(next, buffer);
       await pause();
     }

@@ -1,5 +1,5 @@
 import type { UnencodedPart } from '../../protocol/unencoded-part.ts';
-import type { PageRoom, PageStore } from '../page-store.ts';
+import type { PageCapacity, PageStore } from '../page-store.ts';
 import type { Version } from '../versions/version.ts';
 import type { WriteTransaction } from '../versions/write-transaction.ts';
 
@@ -25,7 +25,7 @@ export interface PagedDatabase {
   readonly closed: boolean;
   readonly writing: boolean;
   /** What a transaction may write that begins now. */
-  readonly room: PageRoom;
+  readonly room: PageCapacity;
   writer: WriteTransaction | undefined;
   /** The version that plain reads see. */
   readonly committed: Version;

@@ -217,7 +217,7 @@ export class PageMemory {
   }
 
   /** Whether another page can be written. Only an SQL thread may have no room: when its disk is full. */
-  hasRoomForPage(): boolean {
+  hasCapacityForPage(): boolean {
     return !this.#isFull() || this.spillWriter?.file === undefined || this.#spill();
   }
 

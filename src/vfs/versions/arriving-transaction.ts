@@ -35,9 +35,9 @@ export class ArrivingTransaction {
     this.#spiller.goOn();
   }
 
-  /** See `Database.untilRoom`. */
-  untilRoom(): Promise<void> | undefined {
-    return this.#spiller?.untilRoom();
+  /** See `Database.untilCapacity`. */
+  untilCapacity(): Promise<void> | undefined {
+    return this.#spiller?.untilCapacity();
   }
 
   /** Takes pages that stay in the log until a checkpoint has them. */

@@ -3,7 +3,7 @@ import { encodeFrames } from '../../protocol/commands.ts';
 import type { Spill } from '../backing/spilled-pages.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../files/paged-database.ts';
 import { deletedDatabasePage, schemaCookieOf } from '../page-one.ts';
-import type { PageRoom, PageStore } from '../page-store.ts';
+import type { PageCapacity, PageStore } from '../page-store.ts';
 import type { SharedPages } from '../pool/shared-pages.ts';
 import { CapturedTransaction } from './captured-transaction.ts';
 import { slotOf, type Tree } from './page-map.ts';
@@ -17,7 +17,7 @@ export interface SharedVersion extends Tree {
   readonly pageCount: number;
   readonly counter: number;
   readonly schemaEpoch: number;
-  readonly room: PageRoom;
+  readonly room: PageCapacity;
 }
 
 /** Transactions that a thread has made, ready to become versions of the database. All memory is shared. */
@@ -64,7 +64,7 @@ export class DatabaseView implements PagedDatabase {
   readonly closed = false;
   readonly #shared: SharedPages;
   #shown: Version | undefined;
-  #room: PageRoom = { growth: 0, changes: 0, takesParts: false };
+  #room: PageCapacity = { growth: 0, changes: 0, takesParts: false };
   #written: OwnTransaction[] = [];
   #base = 0;
   #touched: TouchedPages | undefined;
@@ -102,7 +102,7 @@ export class DatabaseView implements PagedDatabase {
   }
 
   /** That of the main thread when the version was shown. */
-  get room(): PageRoom {
+  get room(): PageCapacity {
     return this.#room;
   }
 

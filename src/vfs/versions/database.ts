@@ -11,7 +11,7 @@ import {
   emptyDatabasePage,
   schemaCookieOf,
 } from '../page-one.ts';
-import type { PageRoom, PageStore } from '../page-store.ts';
+import type { PageCapacity, PageStore } from '../page-store.ts';
 import { ArrivingTransaction, type LeftPages } from './arriving-transaction.ts';
 import { CapturedTransaction } from './captured-transaction.ts';
 import { ChangeCounter, type Counter } from './change-counter.ts';
@@ -88,7 +88,7 @@ export class Database implements PagedDatabase {
     return this.writer !== undefined;
   }
 
-  get room(): PageRoom {
+  get room(): PageCapacity {
     return this.store.room;
   }
 
@@ -245,8 +245,8 @@ export class Database implements PagedDatabase {
   }
 
   /** Resolves when more parts should come: before, they would need too much memory. Undefined: they can come now. */
-  untilRoom(): Promise<void> | undefined {
-    return this.#arriving?.untilRoom();
+  untilCapacity(): Promise<void> | undefined {
+    return this.#arriving?.untilCapacity();
   }
 
   #beginArrival(): ArrivingTransaction {

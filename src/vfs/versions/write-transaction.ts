@@ -6,7 +6,7 @@ import type {
   WriteRefusal,
 } from '../files/paged-database.ts';
 import { freezeCounters, stampWalFormat } from '../page-one.ts';
-import { type PageRoom, refusalOfChange, refusalOfGrowth } from '../page-store.ts';
+import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
 
@@ -24,7 +24,7 @@ export class WriteTransaction {
   pageCount: number;
   /** Why the last page was refused. */
   refusal: WriteRefusal | undefined;
-  readonly #room: PageRoom;
+  readonly #room: PageCapacity;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
   /** Slots by the number of the page. */
@@ -54,7 +54,7 @@ export class WriteTransaction {
     let slot = this.#slots.get(number);
     if (slot === undefined) {
       this.refusal = this.#refusalOf(number);
-      if (this.refusal === undefined && !this.#memory.hasRoomForPage()) {
+      if (this.refusal === undefined && !this.#memory.hasCapacityForPage()) {
         this.refusal = 'temporaryDiskFull';
       }
       if (this.refusal !== undefined) return false;

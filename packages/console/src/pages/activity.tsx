@@ -1,11 +1,11 @@
 import { useState } from 'preact/hooks';
 import { order, RequestFailed, type Session, type SlowText } from '../api.ts';
 import type { PageProps } from '../app.tsx';
+import { Confirm } from '../components/confirm.tsx';
+import { Notice } from '../components/notice.tsx';
+import { Table } from '../components/table.tsx';
 import { clock, counted, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
-import { Confirm } from '../parts/confirm.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { Table } from '../parts/table.tsx';
 import { runSql, textOf } from '../sql.ts';
 
 /** What the clients do now, and which statements were slow. */

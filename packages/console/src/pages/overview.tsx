@@ -1,9 +1,9 @@
 import type { LogEntry } from '../api.ts';
 import type { PageProps } from '../app.tsx';
+import { Chart } from '../components/chart.tsx';
+import { ClusterPicture } from '../components/cluster-picture.tsx';
 import { bytes, clock, details, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
-import { Chart } from '../parts/chart.tsx';
-import { ClusterPicture } from '../parts/cluster-picture.tsx';
 import { stateOf } from '../state.ts';
 
 /** How the cluster is now, and what it does. */

@@ -1,10 +1,10 @@
 import { useState } from 'preact/hooks';
 import { type LogEntry, order, type Setting } from '../api.ts';
 import type { PageProps } from '../app.tsx';
+import { Notice } from '../components/notice.tsx';
+import { Table } from '../components/table.tsx';
 import { clock, details } from '../format.ts';
 import { usePolled } from '../live.ts';
-import { Notice } from '../parts/notice.tsx';
-import { Table } from '../parts/table.tsx';
 import { hasShortId } from '../server-names.ts';
 
 /** The log and the settings of this server. */

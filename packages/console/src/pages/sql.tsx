@@ -3,10 +3,10 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { firstKeyword } from '../../../../src/base/sql-kinds.ts';
 import { statementSpans } from '../../../../src/base/sql-statements.ts';
 import type { PageProps } from '../app.tsx';
+import { Editor } from '../components/editor.tsx';
+import { Notice } from '../components/notice.tsx';
+import { ResultTable } from '../components/result-table.tsx';
 import { time } from '../format.ts';
-import { Editor } from '../parts/editor.tsx';
-import { Notice } from '../parts/notice.tsx';
-import { ResultTable } from '../parts/result-table.tsx';
 import { quoted, type Result, runSql, ScriptStopped, textOf } from '../sql.ts';
 
 interface Statement {

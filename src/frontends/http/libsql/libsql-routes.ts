@@ -29,7 +29,7 @@ import { closeStream, Streams } from './streams.ts';
 export const defaultDatabase = 'default';
 
 /** What the routes for libSQL's clients work with. */
-export interface LibsqlParts {
+export interface LibsqlDependencies {
   readonly gateway: Gateway;
   /** Connects to other servers. */
   readonly dial: Dial;
@@ -46,18 +46,18 @@ export interface LibsqlParts {
  * libSQL's protocol, "Hrana over HTTP", in versions 1 to 3 with JSON: docs/HRANA_3_SPEC.md in github.com/tursodatabase/libsql. The
  * URL of a database is `/NAME`, or `/db/NAME`, which works for every name.
  */
-export function libsqlRoutes(parts: LibsqlParts): readonly Route[] {
-  const { clientMemory, server } = parts.gateway.shared;
-  const streams = new Streams(parts.sessions, server.id, clientMemory);
-  const pipeline = (exchange: Exchange): Promise<void> => answerPipeline(exchange, streams, parts);
-  const cursor = (exchange: Exchange): Promise<void> => answerCursor(exchange, streams, parts);
+export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
+  const { clientMemory, server } = deps.gateway.shared;
+  const streams = new Streams(deps.sessions, server.id, clientMemory);
+  const pipeline = (exchange: Exchange): Promise<void> => answerPipeline(exchange, streams, deps);
+  const cursor = (exchange: Exchange): Promise<void> => answerCursor(exchange, streams, deps);
   const spoken = (exchange: Exchange): void => exchange.send('', 'text/plain');
   const once = (type: 'execute' | 'batch'): Route => ({
     method: 'POST',
     path: `/v1/${type}`,
     leavesName: true,
     needs: 'login',
-    handle: (exchange) => answerOnce(exchange, type, streams, parts),
+    handle: (exchange) => answerOnce(exchange, type, streams, deps),
   });
   return belowDatabases([
     { method: 'GET', path: '/v1', leavesName: true, needs: 'login', handle: spoken },
@@ -82,16 +82,16 @@ export function belowDatabases<R extends Place>(routes: readonly R[]): R[] {
 async function ownBody(
   exchange: Exchange,
   { database }: Opening,
-  parts: LibsqlParts,
+  deps: LibsqlDependencies,
 ): Promise<Fields | undefined> {
   const bytes = await exchange.body();
   const body = fieldsOf(await parseJson(bytes, exchange.memory), 'the body');
-  const owner = ownerOf(body.baton, parts.gateway);
+  const owner = ownerOf(body.baton, deps.gateway);
   if (owner === undefined) {
     exchange.memory.free(bytes.length);
     return body;
   }
-  await passOn(exchange, { body: bytes, database, address: owner }, parts.dial);
+  await passOn(exchange, { body: bytes, database, address: owner }, deps.dial);
   return undefined;
 }
 
@@ -100,17 +100,17 @@ async function answerOnce(
   exchange: Exchange,
   type: string,
   streams: Streams,
-  parts: LibsqlParts,
+  deps: LibsqlDependencies,
 ): Promise<void> {
   const { memory } = exchange;
-  const opening = openingOf(exchange, parts);
+  const opening = openingOf(exchange, deps);
   const body = fieldsOf(await parseJson(await exchange.body(), memory), 'the body');
   const stream = streams.take(opening, null);
   const { session } = stream;
   try {
     session.beginRequest(acceptedBy(exchange));
-    const size = new AnswerSize(parts.maxAnswerBytes, memory);
-    const options = { size, memory, extendedCodes: parts.extendedCodes };
+    const size = new AnswerSize(deps.maxAnswerBytes, memory);
+    const options = { size, memory, extendedCodes: deps.extendedCodes };
     const action = await inSlices(actionOf({ ...body, type }, stream, options));
     const text = await whileConnected(exchange, session, async () => action());
     tellSeen(exchange.response, session);
@@ -119,7 +119,7 @@ async function answerOnce(
   } catch (error) {
     closeStream(stream);
     if (error instanceof HttpError) throw error;
-    const { code, message, ...details } = toldError(error, parts.extendedCodes);
+    const { code, message, ...details } = toldError(error, deps.extendedCodes);
     throw new HttpError(failureOf(error).status, code, message, details);
   }
 }
@@ -127,11 +127,11 @@ async function answerOnce(
 async function answerPipeline(
   exchange: Exchange,
   streams: Streams,
-  parts: LibsqlParts,
+  deps: LibsqlDependencies,
 ): Promise<void> {
-  const { extendedCodes, maxAnswerBytes } = parts;
-  const opening = openingOf(exchange, parts);
-  const body = await ownBody(exchange, opening, parts);
+  const { extendedCodes, maxAnswerBytes } = deps;
+  const opening = openingOf(exchange, deps);
+  const body = await ownBody(exchange, opening, deps);
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
   const accepted = acceptedBy(exchange);
@@ -153,12 +153,12 @@ async function answerPipeline(
 async function answerCursor(
   exchange: Exchange,
   streams: Streams,
-  parts: LibsqlParts,
+  deps: LibsqlDependencies,
 ): Promise<void> {
-  const { extendedCodes, maxAnswerBytes } = parts;
+  const { extendedCodes, maxAnswerBytes } = deps;
   const { memory, response } = exchange;
-  const opening = openingOf(exchange, parts);
-  const body = await ownBody(exchange, opening, parts);
+  const opening = openingOf(exchange, deps);
+  const body = await ownBody(exchange, opening, deps);
   if (body === undefined) return;
   const { baton: given, batch } = body;
   const accepted = acceptedBy(exchange);
@@ -203,6 +203,6 @@ function closing(stream: Stream): (error: unknown) => never {
 }
 
 /** @throws HttpError */
-export function openingOf(exchange: Exchange, { databaseOf }: LibsqlParts): Opening {
+export function openingOf(exchange: Exchange, { databaseOf }: LibsqlDependencies): Opening {
   return openingFor(exchange.identity, databaseOf(exchange));
 }

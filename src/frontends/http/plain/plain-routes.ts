@@ -13,7 +13,7 @@ import { runOne, runSeveral } from './run-plain.ts';
 import { statementsFrom } from './statements.ts';
 
 /** What the routes for SQL work with. */
-export interface PlainParts {
+export interface PlainDependencies {
   readonly sessions: Sessions;
   /** The value of --database-by-host. */
   readonly byHost: boolean;
@@ -22,25 +22,25 @@ export interface PlainParts {
 }
 
 /** SQL for scripts: the body of a request has the statements, and the answer has their rows. */
-export function plainRoutes(parts: PlainParts): readonly Route[] {
-  const handle = (exchange: Exchange): Promise<void> => answerSql(exchange, parts);
+export function plainRoutes(deps: PlainDependencies): readonly Route[] {
+  const handle = (exchange: Exchange): Promise<void> => answerSql(exchange, deps);
   return ['/', '/db/:database', '/:database'].map(
     (path): Route => ({ method: 'POST', path, needs: 'login', handle }),
   );
 }
 
-async function answerSql(exchange: Exchange, parts: PlainParts): Promise<void> {
+async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<void> {
   const { identity, names, response } = exchange;
-  const database = namedDatabase(exchange.request, names, parts.byHost);
+  const database = namedDatabase(exchange.request, names, deps.byHost);
   if (database === undefined)
     throw malformed('name a database: in the path, like /app, or in the header x-namespace');
   const opening = openingFor(identity, database);
   const format = formatOf(exchange);
-  const statements = await statementsFrom(exchange, parts.sessions.maxStatementBytes);
+  const statements = await statementsFrom(exchange, deps.sessions.maxStatementBytes);
   const accepted = acceptedBy(exchange);
-  const session = new ClientSession(parts.sessions, opening);
+  const session = new ClientSession(deps.sessions, opening);
   session.beginRequest(accepted);
-  const size = new AnswerSize(parts.maxAnswerBytes, exchange.memory);
+  const size = new AnswerSize(deps.maxAnswerBytes, exchange.memory);
   const request = { session, statements, format, size };
   try {
     if (statements.count === 1) {

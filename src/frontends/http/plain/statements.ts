@@ -128,8 +128,16 @@ function numberFrom(literal: NumberLiteral): Value {
 
 /** Words of statements that cannot be part of a transaction, or that begin or end one. */
 const apart: ReadonlySet<string> = new Set([
-  ...['BEGIN', 'COMMIT', 'END', 'ROLLBACK', 'SAVEPOINT', 'RELEASE'],
-  ...['VACUUM', 'PRAGMA', 'ATTACH', 'DETACH'],
+  'BEGIN',
+  'COMMIT',
+  'END',
+  'ROLLBACK',
+  'SAVEPOINT',
+  'RELEASE',
+  'VACUUM',
+  'PRAGMA',
+  'ATTACH',
+  'DETACH',
 ]);
 
 /** The statement that makes several statements one transaction. Undefined: they say something else themselves. */

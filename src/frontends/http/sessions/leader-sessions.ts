@@ -6,7 +6,7 @@ import { isPassing } from './outcomes.ts';
 import { WireSession } from './wire-session.ts';
 
 /** What `LeaderSessions` needs to find the leader. */
-export interface LeaderSessionsParts {
+export interface LeaderSessionsDependencies {
   /** The way to the server that leads now, or is about to. */
   readonly findLeader: (identity: Identity) => Promise<OpenLink>;
   /** How long clients wait for a leader. */
@@ -18,11 +18,11 @@ const PAUSE_MS = 50;
 
 /** Lends sessions on the leader, which is this server or another one. */
 export class LeaderSessions {
-  readonly #parts: LeaderSessionsParts;
+  readonly #deps: LeaderSessionsDependencies;
   readonly #idle = new IdleSessions();
 
-  constructor(parts: LeaderSessionsParts) {
-    this.#parts = parts;
+  constructor(deps: LeaderSessionsDependencies) {
+    this.#deps = deps;
   }
 
   /**
@@ -44,11 +44,11 @@ export class LeaderSessions {
   }
 
   async #open({ database, identity }: Opening): Promise<WireSession> {
-    const deadline = performance.now() + this.#parts.waitMs;
+    const deadline = performance.now() + this.#deps.waitMs;
     for (;;) {
       let reason = '';
       try {
-        return await WireSession.open(await this.#parts.findLeader(identity), database);
+        return await WireSession.open(await this.#deps.findLeader(identity), database);
       } catch (error) {
         if (!isPassing(error)) throw error;
         reason = (error as Error).message;

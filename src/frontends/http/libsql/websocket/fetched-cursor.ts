@@ -6,7 +6,7 @@ import { AnswerSize } from '../../sessions/answer-size.ts';
 import type { ClientSession } from '../../sessions/client-session.ts';
 import type { Step } from '../batch.ts';
 import { CursorLines } from '../cursor.ts';
-import type { LibsqlParts } from '../libsql-routes.ts';
+import type { LibsqlDependencies } from '../libsql-routes.ts';
 
 /** A cursor of a WebSocket. The batch writes the lines of a cursor over HTTP, and runs as fast as the client fetches them. */
 export class FetchedCursor {
@@ -23,7 +23,7 @@ export class FetchedCursor {
   constructor(
     session: ClientSession,
     memory: HeldMemory,
-    { extendedCodes, maxAnswerBytes }: LibsqlParts,
+    { extendedCodes, maxAnswerBytes }: LibsqlDependencies,
   ) {
     const size = new AnswerSize(maxAnswerBytes, memory);
     this.#lines = new CursorLines(this.#pipe, session, {

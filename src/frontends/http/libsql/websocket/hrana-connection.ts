@@ -17,7 +17,7 @@ import { inSlices } from '../../time-slice.ts';
 import type { Upgrade } from '../../upgrade.ts';
 import { stepsFrom } from '../batch.ts';
 import { type Fields, fieldsOf, textOf } from '../input.ts';
-import type { LibsqlParts } from '../libsql-routes.ts';
+import type { LibsqlDependencies } from '../libsql-routes.ts';
 import { actionOf } from '../pipeline.ts';
 import { sqlFrom } from '../statement.ts';
 import { StoredTexts } from '../stored-texts.ts';
@@ -46,7 +46,7 @@ interface Answer {
 export class HranaConnection implements MessageUser {
   readonly #socket: MessageSocket;
   readonly #target: HranaTarget;
-  readonly #parts: LibsqlParts;
+  readonly #deps: LibsqlDependencies;
   readonly #memory: HeldMemory;
   readonly #texts: StoredTexts;
   readonly #streams = new Map<number, QueuedStream>();
@@ -56,12 +56,12 @@ export class HranaConnection implements MessageUser {
   #identity: Identity | undefined;
   #isClosed = false;
 
-  constructor(socket: MessageSocket, target: HranaTarget, parts: LibsqlParts) {
+  constructor(socket: MessageSocket, target: HranaTarget, deps: LibsqlDependencies) {
     this.#socket = socket;
     this.#target = target;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#memory = socket.newMemory();
-    this.#texts = new StoredTexts(parts.gateway.shared.clientMemory);
+    this.#texts = new StoredTexts(deps.gateway.shared.clientMemory);
   }
 
   get isAdmitted(): boolean {
@@ -161,7 +161,7 @@ export class HranaConnection implements MessageUser {
   }
 
   async #run(request: Fields, identity: Identity, memory: HeldMemory): Promise<Answer> {
-    const { extendedCodes, maxAnswerBytes } = this.#parts;
+    const { extendedCodes, maxAnswerBytes } = this.#deps;
     const stream = this.#freeStream(request);
     const options = { size: new AnswerSize(maxAnswerBytes, memory), memory, extendedCodes };
     const parts = { session: stream.session, texts: this.#texts, closed: false };
@@ -188,7 +188,7 @@ export class HranaConnection implements MessageUser {
     }
     this.#memory.take(STREAM_BYTES);
     const { accepted, database } = this.#target;
-    const session = new ClientSession(this.#parts.sessions, { database, identity });
+    const session = new ClientSession(this.#deps.sessions, { database, identity });
     this.#streams.set(id, new QueuedStream(session, accepted));
   }
 
@@ -212,7 +212,7 @@ export class HranaConnection implements MessageUser {
     try {
       const steps = await inSlices(stepsFrom(request.batch, this.#texts, memory));
       memory.take(steps.reduce((sum, { statement }) => sum + lengthOfStatement(statement), 0));
-      const cursor = stream.openCursor(new FetchedCursor(stream.session, memory, this.#parts));
+      const cursor = stream.openCursor(new FetchedCursor(stream.session, memory, this.#deps));
       this.#cursors.set(id, stream);
       void stream
         .run(identity, () => cursor.run(steps))
@@ -235,7 +235,7 @@ export class HranaConnection implements MessageUser {
   }
 
   #told(error: unknown): string {
-    return JSON.stringify(toldError(error, this.#parts.extendedCodes));
+    return JSON.stringify(toldError(error, this.#deps.extendedCodes));
   }
 }
 

@@ -47,7 +47,7 @@ export interface MessageUser {
 }
 
 /** The arguments of the constructor of `MessageSocket`. */
-export interface MessageSocketParts {
+export interface MessageSocketDependencies {
   readonly webSocket: WebSocket;
   readonly socket: Socket;
   readonly memory: ClientMemory;
@@ -56,7 +56,7 @@ export interface MessageSocketParts {
 
 /** A WebSocket on which each message gets one answer. Keeps the limits on memory, and slows down a client that does not read. */
 export class MessageSocket implements Upgraded {
-  readonly #parts: MessageSocketParts;
+  readonly #deps: MessageSocketDependencies;
   readonly #user: MessageUser;
   /** The message that is not complete yet, which the library holds. */
   readonly #arriving: HeldMemory;
@@ -70,11 +70,11 @@ export class MessageSocket implements Upgraded {
   #isOpen = true;
   #isFinishing = false;
 
-  constructor(parts: MessageSocketParts, userOf: (socket: MessageSocket) => MessageUser) {
-    this.#parts = parts;
+  constructor(deps: MessageSocketDependencies, userOf: (socket: MessageSocket) => MessageUser) {
+    this.#deps = deps;
     this.#arriving = this.newMemory();
     this.#user = userOf(this);
-    const { socket, webSocket } = parts;
+    const { socket, webSocket } = deps;
     socket.prependListener('data', ({ length }: Buffer) => this.#count(length));
     socket.on('drain', () => this.#regulate());
     webSocket.on('message', (message: Buffer, isBinary) => this.#receive(message, isBinary));
@@ -102,8 +102,8 @@ export class MessageSocket implements Upgraded {
 
   /** Memory for this client. The connection is cut when other clients need it. */
   newMemory(): HeldMemory {
-    const memory = new HeldMemory(this.#parts.memory);
-    memory.onEviction = () => this.#parts.webSocket.terminate();
+    const memory = new HeldMemory(this.#deps.memory);
+    memory.onEviction = () => this.#deps.webSocket.terminate();
     return memory;
   }
 
@@ -114,7 +114,7 @@ export class MessageSocket implements Upgraded {
       this.close(closeCode.policy, 'the client has not said hello');
     } else if (now - this.#pingedAt > PING_MS) {
       this.#pingedAt = now;
-      this.#parts.webSocket.ping();
+      this.#deps.webSocket.ping();
     }
     this.#user.tick();
   }
@@ -134,7 +134,7 @@ export class MessageSocket implements Upgraded {
   close(code: number, reason: string): void {
     if (!this.#isOpen) return;
     this.#end();
-    const { webSocket } = this.#parts;
+    const { webSocket } = this.#deps;
     webSocket.close(code, reason.replace(/[^ -~]/g, '?').slice(0, MAX_REASON_BYTES));
     webSocket.resume();
   }
@@ -146,7 +146,7 @@ export class MessageSocket implements Upgraded {
       this.close(codes[error.status] ?? closeCode.protocol, error.message);
       return;
     }
-    this.#parts.logger.error({ err: error }, 'a request over a WebSocket failed');
+    this.#deps.logger.error({ err: error }, 'a request over a WebSocket failed');
     this.close(closeCode.bug, 'see the log of the server');
   }
 
@@ -159,7 +159,7 @@ export class MessageSocket implements Upgraded {
     } catch (error) {
       this.fail(error);
     }
-    this.#parts.webSocket.terminate();
+    this.#deps.webSocket.terminate();
   }
 
   #receive(message: Buffer, isBinary: boolean): void {
@@ -200,7 +200,7 @@ export class MessageSocket implements Upgraded {
 
   async #sendFrame(piece: string, fin: boolean): Promise<void> {
     if (!this.#isOpen) return;
-    await new Promise((resolve) => this.#parts.webSocket.send(piece, { fin }, resolve));
+    await new Promise((resolve) => this.#deps.webSocket.send(piece, { fin }, resolve));
     await giveWay(piece.length);
   }
 
@@ -208,7 +208,7 @@ export class MessageSocket implements Upgraded {
     if (this.#isFinishing && this.#pending === 0)
       this.close(closeCode.goingAway, 'the server stops');
     if (!this.#isOpen) return;
-    const { socket, webSocket } = this.#parts;
+    const { socket, webSocket } = this.#deps;
     const isFull = this.#pending >= (this.#user.isAdmitted ? MAX_PENDING : 1);
     if (isFull || socket.writableNeedDrain) webSocket.pause();
     else if (webSocket.isPaused) webSocket.resume();

@@ -3,7 +3,7 @@ import type { Logger } from '../../../../base/logger.ts';
 import { malformed } from '../../http-error.ts';
 import { acceptedBy } from '../../sessions/accepted-age.ts';
 import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
-import { belowDatabases, type LibsqlParts } from '../libsql-routes.ts';
+import { belowDatabases, type LibsqlDependencies } from '../libsql-routes.ts';
 import { HranaConnection } from './hrana-connection.ts';
 import { MessageSocket } from './message-socket.ts';
 
@@ -11,11 +11,11 @@ import { MessageSocket } from './message-socket.ts';
 const protocols = ['hrana3', 'hrana2', 'hrana1'];
 
 /** libSQL's protocol over WebSockets, with JSON, at the URL of each database. */
-export function webSocketRoutes(parts: LibsqlParts, logger: Logger): readonly UpgradeRoute[] {
+export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): readonly UpgradeRoute[] {
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
-    maxPayload: parts.maxAnswerBytes,
+    maxPayload: deps.maxAnswerBytes,
     handleProtocols: (offered) => protocols.find((one) => offered.has(one)) ?? false,
   });
   const accept = (upgrade: Upgrade): Upgraded | undefined => {
@@ -24,7 +24,7 @@ export function webSocketRoutes(parts: LibsqlParts, logger: Logger): readonly Up
     if (offered?.some((one) => protocols.includes(one.trim())) === false) {
       throw malformed(`this server speaks the protocols ${protocols.join(', ')}`);
     }
-    const database = parts.databaseOf(upgrade);
+    const database = deps.databaseOf(upgrade);
     const accepted = acceptedBy({
       request,
       query: new URLSearchParams(request.url?.split('?')[1]),
@@ -32,10 +32,10 @@ export function webSocketRoutes(parts: LibsqlParts, logger: Logger): readonly Up
     let messages: MessageSocket | undefined;
     // The library calls back at once.
     server.handleUpgrade(request, socket, head, (webSocket: WebSocket) => {
-      const memory = parts.gateway.shared.clientMemory;
+      const memory = deps.gateway.shared.clientMemory;
       messages = new MessageSocket(
         { webSocket, socket, memory, logger },
-        (own) => new HranaConnection(own, { database, accepted, logIn }, parts),
+        (own) => new HranaConnection(own, { database, accepted, logIn }, deps),
       );
     });
     return messages;

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { TransactionLog } from '../../src/gateway/statements/transaction-log.ts';
+import { ReplayBuffer } from '../../src/gateway/statements/replay-buffer.ts';
 
 t.test('copies of parameters keep their bytes, also after the transaction has ended', (t) => {
-  const log = new TransactionLog();
+  const log = new ReplayBuffer();
   const sizes = Array.from({ length: 200 }, (_, i) => (i * 37) % 1200);
   const copies = sizes.map((size, i) => {
     const request = new Uint8Array(size).fill(i + 1);

@@ -1,11 +1,11 @@
 import { Failure } from '../base/errors.ts';
 import type { Index, Instant } from '../base/ids.ts';
-import type { ArchiveWriterParts } from './archive-writer.ts';
+import type { ArchiveWriterDependencies } from './archive-writer.ts';
 import { DigestUpload } from './digest-upload.ts';
 import { type CollectorPace, LogCollector, type PackedPiece } from './log-collector.ts';
 import { PieceMerger } from './piece-merger.ts';
 import { SnapshotUpload } from './snapshot-upload.ts';
-import type { TurnPlan } from './turn-plan.ts';
+import type { TenurePlan } from './tenure-plan.ts';
 import type { Proof } from './writer-lease.ts';
 
 /** Pieces that wait for the archive may take this much memory. Then the log is read no further. */
@@ -25,9 +25,9 @@ interface Heard {
  * What a server does for one timeline, from the moment at which it begins to write until another server does. It reads the committed
  * log as a follower does, packs it into pieces, and stores them in their order: when a piece is in the archive, all earlier ones are.
  */
-export class WritingTurn {
-  readonly plan: TurnPlan;
-  readonly #parts: ArchiveWriterParts;
+export class WritingTenure {
+  readonly plan: TenurePlan;
+  readonly #deps: ArchiveWriterDependencies;
   readonly #collector: LogCollector;
   readonly #snapshots: SnapshotUpload;
   readonly #digests: DigestUpload;
@@ -49,29 +49,29 @@ export class WritingTurn {
   #isOver = false;
 
   static async begin(
-    parts: ArchiveWriterParts,
+    deps: ArchiveWriterDependencies,
     pace: CollectorPace,
-    plan: TurnPlan,
-  ): Promise<WritingTurn> {
-    const turn = new WritingTurn(parts, pace, plan, await SnapshotUpload.begin(parts, plan));
-    if (plan.start !== undefined) await turn.#skipToSnapshot();
-    return turn;
+    plan: TenurePlan,
+  ): Promise<WritingTenure> {
+    const tenure = new WritingTenure(deps, pace, plan, await SnapshotUpload.begin(deps, plan));
+    if (plan.start !== undefined) await tenure.#skipToSnapshot();
+    return tenure;
   }
 
   private constructor(
-    parts: ArchiveWriterParts,
+    deps: ArchiveWriterDependencies,
     pace: CollectorPace,
-    plan: TurnPlan,
+    plan: TenurePlan,
     snapshots: SnapshotUpload,
   ) {
     this.plan = plan;
-    this.#parts = parts;
-    this.#beganAt = parts.clock.now();
+    this.#deps = deps;
+    this.#beganAt = deps.clock.now();
     this.#stored = plan.after.index;
     this.#isPublished = plan.start === undefined;
     this.#snapshots = snapshots;
-    this.#digests = new DigestUpload(parts, plan.timeline);
-    this.#collector = new LogCollector(parts, pace, plan);
+    this.#digests = new DigestUpload(deps, plan.timeline);
+    this.#collector = new LogCollector(deps, pace, plan);
     this.#merger = new PieceMerger(plan.timeline);
   }
 
@@ -100,7 +100,7 @@ export class WritingTurn {
 
   /** Finds out how far the log of the cluster is: this server may be behind, and nobody may write for a long time. */
   async confirm(): Promise<void> {
-    const { clock, latencyMs, newestEntry, wallClockMs } = this.#parts;
+    const { clock, latencyMs, newestEntry, wallClockMs } = this.#deps;
     const [before, beforeMs] = [clock.now(), wallClockMs()];
     const index = await newestEntry().catch(() => undefined);
     const { latest } = this.#collector;

@@ -19,7 +19,7 @@ export interface SegmentReport {
   readonly end: SegmentEnd['kind'];
 }
 
-export interface SegmentSurvey {
+export interface LogScanResult {
   readonly segments: readonly SegmentReport[];
   /** The segments of the log after the repairs, oldest first. All of them are closed then. */
   readonly closed: readonly ClosedSegment[];
@@ -39,7 +39,7 @@ export interface SegmentSurvey {
   readonly repairs: readonly Repair[];
 }
 
-export interface SegmentSurveyOptions extends KeptData {
+export interface LogScanOptions extends KeptData {
   readonly disk: Disk;
   readonly directory: string;
   readonly names: readonly string[];

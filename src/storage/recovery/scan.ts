@@ -8,35 +8,35 @@ import type { Disk } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import { type Finding, type Repair, rejoin } from './findings.ts';
 import type { KeptData } from './kept-entries.ts';
-import type { SegmentSurvey } from './segment-survey.ts';
-import { surveySegments } from './survey-segments.ts';
-import { type SnapshotSurvey, type SnapshotsToCheck, surveySnapshots } from './survey-snapshots.ts';
+import { scanSegments } from './scan-segments.ts';
+import { type SnapshotScan, type SnapshotsToCheck, scanSnapshots } from './scan-snapshots.ts';
+import type { LogScanResult } from './segment-scan.ts';
 
 /** What a data directory holds, what is wrong with it, and which repairs the next start makes. */
-export interface Survey {
+export interface Scan {
   /** Undefined when term and vote are damaged. */
   readonly metadata: Metadata | undefined;
-  readonly snapshots: SnapshotSurvey['snapshots'];
+  readonly snapshots: SnapshotScan['snapshots'];
   /** The snapshot or the checkpoint that the next start loads. */
   readonly snapshot: SnapshotMeta | undefined;
   /** The log leads on from the checkpoint. */
   readonly fromCheckpoint: boolean;
-  readonly log: SegmentSurvey;
+  readonly log: LogScanResult;
   /** With an error among them, a server refuses to start. */
   readonly findings: readonly Finding[];
   /** Make them in this order, and only when no finding is an error. */
   readonly repairs: readonly Repair[];
 }
 
-export interface SurveyOptions extends KeptData {
+export interface ScanOptions extends KeptData {
   readonly disk: Disk;
   readonly directory: string;
   /** How many entries that the snapshot covers the result includes. Undefined: the result includes no entries at all. */
   readonly trailingEntries: number | undefined;
-  /** Checks every snapshot. Otherwise the survey starts with the newest one and stops at the first that is undamaged. */
+  /** Checks every snapshot. Otherwise the scan starts with the newest one and stops at the first that is undamaged. */
   readonly allSnapshots: boolean;
   /**
-   * The last entry of an undamaged checkpoint. Then the survey is quick: it reads only what a start from the checkpoint needs, and
+   * The last entry of an undamaged checkpoint. Then the scan is quick: it reads only what a start from the checkpoint needs, and
    * tells whether that is possible (`fromCheckpoint`).
    */
   readonly checkpoint?: SnapshotMeta | undefined;
@@ -45,15 +45,15 @@ export interface SurveyOptions extends KeptData {
 }
 
 /** Reads and checks a data directory (docs/storage-format.md, "Recovery"). Changes nothing. */
-export async function survey(options: SurveyOptions): Promise<Survey> {
+export async function scan(options: ScanOptions): Promise<Scan> {
   const { disk, directory, trailingEntries, checkpoint } = options;
   const names = [...(await disk.list(directory))].sort();
   const findings: Finding[] = [];
   const repairs: Repair[] = removeTemporary(directory, names);
   const metadata = await metadataOrFinding(disk, directory, names, findings);
-  const found = await surveySnapshots(disk, directory, names, checked(options));
+  const found = await scanSnapshots(disk, directory, names, checked(options));
   const { chosen } = found;
-  const log = await surveySegments({
+  const log = await scanSegments({
     disk,
     directory,
     names,
@@ -80,7 +80,7 @@ export async function survey(options: SurveyOptions): Promise<Survey> {
 }
 
 /** Which snapshots are read to the end. With a checkpoint none is needed. */
-function checked({ allSnapshots, checkpoint }: SurveyOptions): SnapshotsToCheck {
+function checked({ allSnapshots, checkpoint }: ScanOptions): SnapshotsToCheck {
   if (allSnapshots) return 'all';
   return checkpoint === undefined ? 'until undamaged' : 'none';
 }
@@ -92,7 +92,7 @@ function checked({ allSnapshots, checkpoint }: SurveyOptions): SnapshotsToCheck 
 function leadsOn(
   checkpoint: EntryName,
   snapshot: EntryName | undefined,
-  log: SegmentSurvey,
+  log: LogScanResult,
 ): boolean {
   if (snapshot?.index === checkpoint.index) return snapshot.term === checkpoint.term;
   if (log.termAtCheckpoint !== checkpoint.term) return false;
@@ -126,8 +126,8 @@ async function metadataOrFinding(
  * the log after it reach the damaged snapshot's last entry.
  */
 function judgeDamagedSnapshots(
-  found: SnapshotSurvey,
-  log: SegmentSurvey,
+  found: SnapshotScan,
+  log: LogScanResult,
   findings: Finding[],
   repairs: Repair[],
 ): void {
@@ -147,7 +147,7 @@ function judgeDamagedSnapshots(
   }
 }
 
-function olderState(found: SnapshotSurvey): string {
+function olderState(found: SnapshotScan): string {
   return found.chosen ? `The snapshot at entry ${found.chosen.id.index}` : 'The empty state';
 }
 
@@ -158,8 +158,8 @@ function olderState(found: SnapshotSurvey): string {
 function checkTerm(
   directory: string,
   metadata: Metadata,
-  found: SnapshotSurvey,
-  log: SegmentSurvey,
+  found: SnapshotScan,
+  log: LogScanResult,
   findings: Finding[],
 ): void {
   const snapshotTerm = found.chosen?.id.term ?? 0;
@@ -179,6 +179,6 @@ function checkTerm(
 }
 
 /** The index of the first entry in the log after the repairs; undefined when the log is empty. */
-export function firstIndex(log: SegmentSurvey): Index | undefined {
+export function firstIndex(log: LogScanResult): Index | undefined {
   return log.closed[0]?.first;
 }

@@ -1,6 +1,6 @@
 import type { TraceLine } from '../base/trace.ts';
 import type { CommitDelayLimits } from './commit-delay.ts';
-import type { FilingParts } from './page-filing.ts';
+import type { FilingDependencies } from './page-filing.ts';
 import type { SpeculationLimits } from './replica.ts';
 
 /** The events of the state machine, for the gateway. */
@@ -15,7 +15,7 @@ export interface StateMachineListener {
   transition(): void;
 }
 
-export interface StateMachineParts extends FilingParts {
+export interface StateMachineDependencies extends FilingDependencies {
   readonly limits: StateMachineLimits;
   /**
    * Called when a committed entry or a snapshot cannot be applied. The state machine applies no more entries, and the server

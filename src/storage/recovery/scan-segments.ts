@@ -22,17 +22,17 @@ import { type Finding, type Repair, rejoin, rejoinOrCut } from './findings.ts';
 import { HeadsAhead } from './heads-ahead.ts';
 import { KeptEntries } from './kept-entries.ts';
 import { firstNeeded } from './needed-segments.ts';
-import type { SegmentReport, SegmentSurvey, SegmentSurveyOptions } from './segment-survey.ts';
+import type { LogScanOptions, LogScanResult, SegmentReport } from './segment-scan.ts';
 import { findUnwritten, type Unwritten } from './unwritten-segments.ts';
 
 /** Reads and checks every segment, and finds out which of them form the log. Changes nothing. */
-export async function surveySegments(options: SegmentSurveyOptions): Promise<SegmentSurvey> {
-  const survey = new LogSurvey(options);
-  await survey.run();
-  return survey;
+export async function scanSegments(options: LogScanOptions): Promise<LogScanResult> {
+  const scan = new LogScan(options);
+  await scan.run();
+  return scan;
 }
 
-class LogSurvey implements SegmentSurvey {
+class LogScan implements LogScanResult {
   readonly segments: SegmentReport[] = [];
   readonly findings: Finding[] = [];
   readonly repairs: Repair[] = [];
@@ -44,14 +44,14 @@ class LogSurvey implements SegmentSurvey {
   lastChange: Entry | undefined;
   termAtSnapshot: Term | undefined;
   termAtCheckpoint: Term | undefined;
-  readonly #options: SegmentSurveyOptions;
+  readonly #options: LogScanOptions;
   readonly #snapshotIndex: Index;
   /** Closed segments that end before this entry are not read. */
   #needed = 0 as Index;
   #heads: HeadsAhead | undefined;
   #unwritten: Promise<Unwritten> = Promise.resolve(new Map());
 
-  constructor(options: SegmentSurveyOptions) {
+  constructor(options: LogScanOptions) {
     this.#options = options;
     this.kept = new KeptEntries(options);
     this.#snapshotIndex = options.snapshot?.index ?? (0 as Index);

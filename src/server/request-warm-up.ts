@@ -16,7 +16,7 @@ import type { Ticket, Transition } from '../raft/events.ts';
 import type { Proposer } from '../raft/ports.ts';
 import { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
-import { nextTurn, practise } from '../runtime/process/practise.ts';
+import { nextTurn, practise } from '../runtime/process/warm-up.ts';
 import type { Engine } from '../sql/engine.ts';
 import { PageStore } from '../vfs/page-store.ts';
 
@@ -91,8 +91,12 @@ export class RequestPractice {
 /** Commits what is proposed, when it is told to. */
 class ImaginaryRaft implements Consensus, Proposer {
   latest: Transition = {
-    ...{ state: 'leader', term: 1 as Term, leader: { id: self, address: '' } },
-    ...{ ready: true, transferring: false, configuration: { servers: [] } },
+    state: 'leader',
+    term: 1 as Term,
+    leader: { id: self, address: '' },
+    ready: true,
+    transferring: false,
+    configuration: { servers: [] },
   };
   readonly #machine: SqlStateMachine;
   #proposed = 0;

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { nullLogger } from '../../src/base/logger.ts';
 import { RaftPractice } from '../../src/cluster/consensus/raft-practice.ts';
-import { practise } from '../../src/runtime/process/practise.ts';
+import { practise } from '../../src/runtime/process/warm-up.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
-import { RequestPractice } from '../../src/server/request-practice.ts';
+import { RequestPractice } from '../../src/server/request-warm-up.ts';
 
 t.test('the imaginary client gets answers without a failure', async () => {
   const practice = new RequestPractice(loadEngine('sqlite-wasm')());

@@ -5,7 +5,7 @@ import type { Accepted } from '../dqlite/listener.ts';
 import type { HttpServer } from './http-server.ts';
 
 /** Gives connections that speak HTTP to the HTTP server. */
-export class HttpDoor {
+export class LazyHttpServer {
   readonly #load: () => Promise<HttpServer>;
   readonly #logger: Logger;
   #loading: Promise<void> | undefined;

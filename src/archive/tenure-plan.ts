@@ -1,5 +1,5 @@
 import type { Index, Instant } from '../base/ids.ts';
-import type { ArchiveWriterParts } from './archive-writer.ts';
+import type { ArchiveWriterDependencies } from './archive-writer.ts';
 import { type Chain, emptyChain } from './chain.ts';
 import { continuityOf } from './continuity.ts';
 import {
@@ -14,7 +14,7 @@ import type { Timeline, TimelineCause, TimelineEnd, TimelineStart } from './time
 import type { Proof } from './writer-lease.ts';
 
 /** Where a server writes. */
-export interface TurnPlan {
+export interface TenurePlan {
   readonly timeline: Timeline;
   /** The last entry that the timeline has. */
   readonly after: { readonly index: Index; readonly timeMs: number };
@@ -37,18 +37,18 @@ const applyMs = 2000;
 const nothing = { index: 0 as Index, timeMs: 0 };
 
 /** Decides whether a server continues the newest timeline, or begins another one. */
-export class TurnPlanner {
-  readonly #parts: ArchiveWriterParts;
+export class TenurePlanner {
+  readonly #deps: ArchiveWriterDependencies;
   /** Since when the log of the whole cluster is seen to end before the archive does. */
   #shorterSince: Instant | undefined;
 
-  constructor(parts: ArchiveWriterParts) {
-    this.#parts = parts;
+  constructor(deps: ArchiveWriterDependencies) {
+    this.#deps = deps;
   }
 
   /** Undefined: this server has to catch up first. */
-  async plan({ begun, proof }: Inheritance): Promise<TurnPlan | undefined> {
-    const { archive, startedAt, clock, wallClockMs } = this.#parts;
+  async plan({ begun, proof }: Inheritance): Promise<TenurePlan | undefined> {
+    const { archive, startedAt, clock, wallClockMs } = this.#deps;
     const timeline = await archive.newestTimeline();
     const end = await timeline.end();
     const proven = proof?.timeline === timeline.name ? proof : undefined;
@@ -89,7 +89,7 @@ export class TurnPlanner {
     end: TimelineEnd,
     provenIndex: number,
   ): Promise<{ readonly chain: Chain | undefined } | TimelineCause | undefined> {
-    const { membersKnowFormat, source } = this.#parts;
+    const { membersKnowFormat, source } = this.#deps;
     const hasNext = (await source.read((end.index + 1) as Index, 0)).entries !== undefined;
     if (end.index === 0 && timeline.name === firstTimeline && !end.hasMore) {
       if (!(await membersKnowFormat())) return { chain: undefined };
@@ -109,7 +109,7 @@ export class TurnPlanner {
 
   /** Whether the cluster has never committed the last entry of the archive. */
   async #isShorter(end: TimelineEnd): Promise<boolean> {
-    const { clock, newestEntry, source } = this.#parts;
+    const { clock, newestEntry, source } = this.#deps;
     const askedAt = clock.now();
     const answer = await newestEntry().catch(() => undefined);
     const { commitIndex, knownAt } = await source.read(0 as Index, 0);

@@ -27,7 +27,7 @@ interface SnapshotDamage {
   readonly what: string;
 }
 
-export interface SnapshotSurvey {
+export interface SnapshotScan {
   /** Newest first. */
   readonly snapshots: readonly SnapshotReport[];
   /** The newest undamaged snapshot. */
@@ -42,17 +42,17 @@ export interface SnapshotSurvey {
 export type SnapshotsToCheck = 'all' | 'until undamaged' | 'none';
 
 /** Checks the snapshots, newest first. */
-export async function surveySnapshots(
+export async function scanSnapshots(
   disk: Disk,
   directory: string,
   names: readonly string[],
   which: SnapshotsToCheck,
-): Promise<SnapshotSurvey> {
+): Promise<SnapshotScan> {
   const findings: Finding[] = [];
   const repairs: Repair[] = [];
   const snapshots: SnapshotReport[] = [];
   const damaged: SnapshotReport[] = [];
-  let chosen: SnapshotSurvey['chosen'];
+  let chosen: SnapshotScan['chosen'];
   for (const id of completeSnapshots(directory, names, findings, repairs)) {
     const thoroughly = which === 'all' || (which === 'until undamaged' && chosen === undefined);
     const report = await examineSnapshot(disk, directory, id, thoroughly);

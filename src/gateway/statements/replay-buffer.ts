@@ -15,7 +15,7 @@ const nothing = new Uint8Array(0);
  * Remembers the statements of an open explicit transaction, so that they can run again on an SQL thread when one of the next
  * statements takes too long.
  */
-export class TransactionLog {
+export class ReplayBuffer {
   #texts: RepeatedText[] = [];
   #bytes = 0;
   #hasWritten = false;
