@@ -413,7 +413,7 @@ export class Daemon {
     // The processors of an embedded server belong to the application, or to its tests.
     // A witness serves no requests, and has to save memory.
     const isAlone = isEmbedded !== true && !config.witness;
-    if (isAlone) steps.push(() => raft.practise(), keepCompiledCode, practise);
+    if (isAlone) steps.push(() => raft.keepCompiledCode(), keepCompiledCode, practise);
     if (config.httpOnMainPort || config.http !== undefined) steps.push(() => this.#http.load());
     // Now the HTTP server is there, too.
     if (isAlone) steps.push(keepCompiledCode, setHeapOptions);

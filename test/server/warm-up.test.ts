@@ -1,6 +1,5 @@
 import t from 'tap';
 import { nullLogger } from '../../src/base/logger.ts';
-import { RaftPractice } from '../../src/cluster/consensus/raft-practice.ts';
 import { practise } from '../../src/runtime/process/warm-up.ts';
 import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { RequestPractice } from '../../src/server/request-warm-up.ts';
@@ -9,14 +8,6 @@ t.test('the imaginary client gets answers without a failure', async () => {
   const practice = new RequestPractice(loadEngine('sqlite-wasm')());
   await practice.prepare();
   for (let i = 0; i < 1000; i++) practice.exercise();
-});
-
-t.test('the imaginary servers commit entries', async (t) => {
-  const practice = new RaftPractice();
-  await practice.start();
-  t.equal(practice.committed, 0);
-  for (let i = 0; i < 100; i++) await practice.commit();
-  t.equal(practice.committed, 1600);
 });
 
 t.test('a server goes on when its practice fails', async (t) => {

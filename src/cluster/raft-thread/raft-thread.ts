@@ -198,9 +198,9 @@ export class RaftThread {
     if (!this.#over && !this.#stopping) this.#channel.post({ type: 'wantSnapshot' });
   }
 
-  /** Compiles the code for writes before clients need it. */
-  practise(): void {
-    if (!this.#over && !this.#stopping) this.#channel.post({ type: 'practise' });
+  /** See `keepCompiledCode`. */
+  keepCompiledCode(): void {
+    if (!this.#over && !this.#stopping) this.#channel.post({ type: 'keepCompiledCode' });
   }
 
   /** Ends the thread after its disk writes. Requests that wait fail: hand over leadership before (`transfer`). */

@@ -21,7 +21,6 @@ import { watchTurns } from '../../runtime/process/turn-watch.ts';
 import { CommitNote, readCommitNote } from '../../storage/directory/commit-note.ts';
 import type { DiskRaftStore } from '../../storage/raft-store.ts';
 import { RaftNode } from '../consensus/raft-node.ts';
-import { practiseRaft } from '../consensus/raft-practice.ts';
 import { openRaftStore } from '../consensus/raft-storage.ts';
 import type { PeerTls, PeerTlsEvents } from '../peers/peer-tls.ts';
 import { findPage } from '../scrub/lost-pages.ts';
@@ -192,9 +191,9 @@ class RaftWorker {
       case 'wantSnapshot':
         this.#end.node.driver.wantSnapshot();
         return;
-      case 'practise':
+      case 'keepCompiledCode':
         keepCompiledCode();
-        return void practiseRaft(this.#logger);
+        return;
       case 'stop':
         return void this.#stop();
       default:

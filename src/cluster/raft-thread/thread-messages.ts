@@ -90,8 +90,7 @@ export type ToRaft =
     }
   /** See `Driver.wantSnapshot`. */
   | { readonly type: 'wantSnapshot' }
-  /** See `practiseRaft`. */
-  | { readonly type: 'practise' }
+  | { readonly type: 'keepCompiledCode' }
   | { readonly type: 'stop' };
 
 /** From Raft to the main thread. The order of the first four matters: they drive the machine. */
