@@ -11,7 +11,7 @@ import {
 import { placeOf } from '../../src/frontends/http/body/place.ts';
 import { Script } from '../../src/frontends/http/body/script.ts';
 import { blobValue } from '../../src/frontends/http/body/values.ts';
-import { inSlices } from '../../src/frontends/http/time-slice.ts';
+import { inSlices } from '../../src/runtime/slices/time-slice.ts';
 import { mutated } from '../support/mutations.ts';
 import { numberSetting } from '../support/settings.ts';
 

@@ -8,6 +8,7 @@ import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { anybody } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../operations/observe/audit.ts';
+import { localSocket } from '../../sessions/local-socket.ts';
 import { parseJson } from './body/json.ts';
 import { shown } from './body/values.ts';
 import type { Exchange } from './exchange.ts';
@@ -16,7 +17,6 @@ import { fieldsOf } from './libsql/input.ts';
 import { checkedName } from './named-database.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
-import { localSocket } from './sessions/local-socket.ts';
 
 /** What the routes for whole databases work with. */
 export interface DatabaseRoutesDependencies {

@@ -1,16 +1,16 @@
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { noParameters } from '../../protocol/parameters.ts';
+import { giveWay } from '../../runtime/slices/time-slice.ts';
+import { ClientSession } from '../../sessions/client-session.ts';
+import { noReader } from '../../sessions/wire-session.ts';
 import type { Exchange } from './exchange.ts';
 import { malformed } from './http-error.ts';
 import { belowDatabases, type LibsqlDependencies, openingOf } from './libsql/libsql-routes.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
-import { AnswerSize } from './sessions/answer-size.ts';
-import { ClientSession } from './sessions/client-session.ts';
-import { untilRead } from './sessions/until-read.ts';
-import { whileConnected } from './sessions/while-connected.ts';
-import { noReader } from './sessions/wire-session.ts';
-import { giveWay } from './time-slice.ts';
+import { AnswerSize } from './sql/answer-size.ts';
+import { whileConnected } from './sql/while-connected.ts';
+import { untilRead } from './until-read.ts';
 
 /** A database as a script of SQL, which shows one moment. After a failure the connection is cut, and the script lacks its COMMIT. */
 export function dumpRoutes(deps: LibsqlDependencies): readonly Route[] {

@@ -1,15 +1,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Text, writeText } from '../../formats/long-text.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
+import { giveWay } from '../../runtime/slices/time-slice.ts';
 import { inUtf8 } from './body/charset.ts';
 import { parseJson } from './body/json.ts';
 import { readBody } from './body/read-body.ts';
 import type { HeldMemory } from './held-memory.ts';
 import type { Sender } from './login.ts';
 import type { Names } from './route.ts';
-import { untilRead } from './sessions/until-read.ts';
-import { giveWay } from './time-slice.ts';
 import { endTogether } from './together.ts';
+import { untilRead } from './until-read.ts';
 
 const noParameters = new URLSearchParams();
 

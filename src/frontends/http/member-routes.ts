@@ -5,11 +5,11 @@ import { type Request, requests } from '../../protocol/requests.ts';
 import { decodeResponse } from '../../protocol/responses.ts';
 import { clientRoleNumber } from '../../protocol/roles.ts';
 import { Writer } from '../../protocol/words.ts';
+import type { Link, OpenLink } from '../../sessions/link.ts';
 import { shown } from './body/values.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
 import type { Route } from './route.ts';
-import type { Link, OpenLink } from './sessions/link.ts';
 
 const roles: readonly Role[] = ['voter', 'standby', 'spare'];
 /** The answers are short. */

@@ -4,10 +4,10 @@ import { isIP } from 'node:net';
 import { DqliteError } from '../../base/errors.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
+import type { Opening } from '../../sessions/idle-sessions.ts';
 import { HttpError, malformed } from './http-error.ts';
 import { hostNameOf } from './origin.ts';
 import type { Names } from './route.ts';
-import type { Opening } from './sessions/idle-sessions.ts';
 
 /**
  * The database that a request names: by its path, else by a header, else by its host. Undefined: by none of them.

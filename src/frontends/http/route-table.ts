@@ -6,6 +6,10 @@ import { seldom } from '../../operations/observe/warnings.ts';
 import type { Config } from '../../operations/settings/config.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { Invitations } from '../../security/certificates/invitations.ts';
+import type { Sessions } from '../../sessions/client-session.ts';
+import { findLeader } from '../../sessions/find-leader.ts';
+import { FollowerSessions } from '../../sessions/follower-sessions.ts';
+import { LeaderSessions } from '../../sessions/leader-sessions.ts';
 import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
@@ -18,10 +22,6 @@ import { memberRoutes } from './member-routes.ts';
 import { namedDatabase } from './named-database.ts';
 import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
-import type { Sessions } from './sessions/client-session.ts';
-import { findLeader } from './sessions/find-leader.ts';
-import { FollowerSessions } from './sessions/follower-sessions.ts';
-import { LeaderSessions } from './sessions/leader-sessions.ts';
 import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
 /** The parts of the server that handlers of routes work with. */

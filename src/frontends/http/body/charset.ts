@@ -3,9 +3,9 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { TextDecoder } from 'node:util';
 import { markedEncoding } from '../../../base/text-file.ts';
 import { piecesOf } from '../../../formats/long-text.ts';
+import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError, malformed } from '../http-error.ts';
-import { inSlices, type Work } from '../time-slice.ts';
 import { joined } from './read-body.ts';
 
 /** Long texts are decoded and checked in pieces of this size. */

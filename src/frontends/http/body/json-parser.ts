@@ -1,4 +1,4 @@
-import { STEP_WORK, type Work } from '../time-slice.ts';
+import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 
 /** The limits of JSON in a request. docs/http.md states them. */
 export const jsonLimits = {

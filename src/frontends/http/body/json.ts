@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
+import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
-import { inSlices, type Work } from '../time-slice.ts';
 import { firstInvalidByte, notUtf8 } from './charset.ts';
 import { JsonMistake, JsonParser, jsonLimits } from './json-parser.ts';
 import { placeOf } from './place.ts';

@@ -1,4 +1,4 @@
-import type { Work } from '../time-slice.ts';
+import type { Work } from '../../../runtime/slices/time-slice.ts';
 import { characterStart } from './charset.ts';
 
 /** A place in a text, in characters: the position counts from 0, line and column from 1. */

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
+import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { type HeldMemory, memoryUsedUp } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
-import { inSlices, type Work } from '../time-slice.ts';
 import { startTogether } from '../together.ts';
 
 /** The longest body, and the setting that decides it, for the message. */

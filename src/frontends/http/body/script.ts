@@ -1,8 +1,8 @@
 import { errorTable } from '../../../base/errors.ts';
 import { type StatementSpan, StatementSplitter } from '../../../base/sql-statements.ts';
+import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
-import { STEP_WORK, type Work } from '../time-slice.ts';
 import { placeOf } from './place.ts';
 
 const PIECE_BYTES = 16 * 1024;

@@ -1,6 +1,6 @@
 import type { Value } from '../../../protocol/values.ts';
+import type { Work } from '../../../runtime/slices/time-slice.ts';
 import { malformed } from '../http-error.ts';
-import type { Work } from '../time-slice.ts';
 import { NumberLiteral } from './json-parser.ts';
 
 /** SQLite's limit for the parameters of a statement. */

@@ -1,11 +1,11 @@
 import { firstKeyword } from '../../../base/sql-kinds.ts';
 import type { Value } from '../../../protocol/values.ts';
+import { type Bound, runBound } from '../../../sessions/bound-statement.ts';
+import type { ClientSession } from '../../../sessions/client-session.ts';
+import { parameterNames } from '../../../sessions/parameter-names.ts';
+import type { Ran, RowsReader } from '../../../sessions/wire-session.ts';
 import { shown } from '../body/values.ts';
 import { HttpError } from '../http-error.ts';
-import { type Bound, runBound } from '../sessions/bound-statement.ts';
-import type { ClientSession } from '../sessions/client-session.ts';
-import { parameterNames } from '../sessions/parameter-names.ts';
-import type { Ran, RowsReader } from '../sessions/wire-session.ts';
 
 /**
  * Runs a statement by libSQL's rules for arguments: one that no parameter takes is an error, and EXPLAIN needs none.

@@ -1,9 +1,9 @@
+import { giveWay, STEP_WORK, UNKNOWN_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { memoryOf } from '../../../sessions/bound-statement.ts';
+import type { ClientSession } from '../../../sessions/client-session.ts';
+import { TransactionLost } from '../../../sessions/outcomes.ts';
+import { runSteps } from '../../../sessions/run-steps.ts';
 import type { HeldMemory } from '../held-memory.ts';
-import { memoryOf } from '../sessions/bound-statement.ts';
-import type { ClientSession } from '../sessions/client-session.ts';
-import { TransactionLost } from '../sessions/outcomes.ts';
-import { runSteps } from '../sessions/run-steps.ts';
-import { giveWay, STEP_WORK, UNKNOWN_WORK, type Work } from '../time-slice.ts';
 import { type Condition, conditionFrom, type StepOutcome } from './condition.ts';
 import { fieldsOf, listOf } from './input.ts';
 import { type Statement, statementFrom } from './statement.ts';

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { pragmaOf } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
 import { clientKey } from '../../../gateway/ports/access.ts';
+import type { Opening } from '../../../sessions/idle-sessions.ts';
+import { haveSameCounts, newState, type SessionState } from '../../../sessions/session-state.ts';
 import { sqlText } from '../body/values.ts';
-import type { Opening } from '../sessions/idle-sessions.ts';
-import { haveSameCounts, newState, type SessionState } from '../sessions/session-state.ts';
 
 /*
  * A baton is `SERVER.SECRET`, its id, or `SERVER.SECRET.CONTENT`. With a content, every server can go on with the stream at any time.

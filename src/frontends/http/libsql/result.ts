@@ -1,7 +1,7 @@
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
-import type { AnswerSize } from '../sessions/answer-size.ts';
-import type { Ran, Rows, RowsReader } from '../sessions/wire-session.ts';
-import { giveWay } from '../time-slice.ts';
+import { giveWay } from '../../../runtime/slices/time-slice.ts';
+import type { Ran, Rows, RowsReader } from '../../../sessions/wire-session.ts';
+import type { AnswerSize } from '../sql/answer-size.ts';
 import { stringText, valueText } from './values.ts';
 
 const SHORT_LENGTH = 256;

@@ -1,7 +1,7 @@
 import type { Value } from '../../../protocol/values.ts';
+import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { type Bound, noNames } from '../../../sessions/bound-statement.ts';
 import { checkValueCount, sqlText } from '../body/values.ts';
-import { type Bound, noNames } from '../sessions/bound-statement.ts';
-import { STEP_WORK, type Work } from '../time-slice.ts';
 import { fieldsOf, listOf, textOf } from './input.ts';
 import type { StoredTexts } from './stored-texts.ts';
 import { valueFrom } from './values.ts';

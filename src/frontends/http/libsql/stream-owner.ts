@@ -4,7 +4,7 @@ import { type Dial, openSocket } from '../../../../packages/client/src/socket.ts
 import type { Gateway } from '../../../gateway/gateway.ts';
 import type { Exchange } from '../exchange.ts';
 import { HttpError } from '../http-error.ts';
-import { seenHeader } from '../sessions/accepted-age.ts';
+import { seenHeader } from '../sql/accepted-age.ts';
 import { partsOfBaton } from './baton.ts';
 import { expired } from './streams.ts';
 

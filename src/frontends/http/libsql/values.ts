@@ -7,10 +7,10 @@ import {
   type Text,
 } from '../../../formats/long-text.ts';
 import type { Value } from '../../../protocol/values.ts';
+import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 import { NumberLiteral } from '../body/json-parser.ts';
 import { blobValue, integerValue, shown, textValue } from '../body/values.ts';
 import { malformed } from '../http-error.ts';
-import { STEP_WORK, type Work } from '../time-slice.ts';
 import { type Fields, fieldsOf, textOf } from './input.ts';
 
 /** Reads a value of the libSQL protocol. @throws HttpError */

@@ -2,9 +2,9 @@ import type { ServerResponse } from 'node:http';
 import { PIECE_LENGTH, type Text } from '../../../formats/long-text.ts';
 import type { RowTarget } from '../../../formats/row-printers.ts';
 import { byteOrderMark } from '../../../formats/spreadsheet.ts';
-import type { AnswerSize } from '../sessions/answer-size.ts';
-import { untilRead } from '../sessions/until-read.ts';
-import { giveWay, STEP_WORK } from '../time-slice.ts';
+import { giveWay, STEP_WORK } from '../../../runtime/slices/time-slice.ts';
+import type { AnswerSize } from '../sql/answer-size.ts';
+import { untilRead } from '../until-read.ts';
 
 /** The work that a printer has done when it writes, beside that for the characters. */
 const WRITE_WORK = 8 * STEP_WORK;

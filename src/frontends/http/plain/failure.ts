@@ -1,9 +1,9 @@
 import { DqliteError } from '../../../base/errors.ts';
+import { inSlices } from '../../../runtime/slices/time-slice.ts';
+import { partlyCommitted, TransactionLost } from '../../../sessions/outcomes.ts';
 import { placeOf } from '../body/place.ts';
 import { HttpError } from '../http-error.ts';
-import { partlyCommitted, TransactionLost } from '../sessions/outcomes.ts';
-import { shortened, toldError } from '../sessions/told-error.ts';
-import { inSlices } from '../time-slice.ts';
+import { shortened, toldError } from '../sql/told-error.ts';
 import type { Statements } from './statements.ts';
 
 /** Another attempt may succeed. */

@@ -1,11 +1,11 @@
+import { ClientSession, type Sessions } from '../../../sessions/client-session.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
 import { namedDatabase, openingFor } from '../named-database.ts';
 import type { Route } from '../route.ts';
-import { acceptedBy, tellSeen } from '../sessions/accepted-age.ts';
-import { AnswerSize } from '../sessions/answer-size.ts';
-import { ClientSession, type Sessions } from '../sessions/client-session.ts';
-import { whileConnected } from '../sessions/while-connected.ts';
+import { acceptedBy, tellSeen } from '../sql/accepted-age.ts';
+import { AnswerSize } from '../sql/answer-size.ts';
+import { whileConnected } from '../sql/while-connected.ts';
 import { contentTypes, formatOf } from './answer-format.ts';
 import { SentText } from './answer-text.ts';
 import { failureOf } from './failure.ts';

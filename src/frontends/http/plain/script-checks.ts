@@ -1,11 +1,11 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { mainKeyword } from '../../../base/sql-kinds.ts';
 import { SqlLexer } from '../../../base/sql-lexer.ts';
+import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 import { firstInvalidByte, notUtf8 } from '../body/charset.ts';
 import { placeOf } from '../body/place.ts';
 import type { Script } from '../body/script.ts';
 import { HttpError, malformed } from '../http-error.ts';
-import { STEP_WORK, type Work } from '../time-slice.ts';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;

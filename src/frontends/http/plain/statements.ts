@@ -1,5 +1,7 @@
 import { firstKeyword, onlyReads } from '../../../base/sql-kinds.ts';
 import type { Value } from '../../../protocol/values.ts';
+import { atOnceIfShort, STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
+import { type Bound, memoryOf, noNames } from '../../../sessions/bound-statement.ts';
 import { parseJson } from '../body/json.ts';
 import { NumberLiteral } from '../body/json-parser.ts';
 import { Script } from '../body/script.ts';
@@ -13,8 +15,6 @@ import {
 } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
-import { type Bound, memoryOf, noNames } from '../sessions/bound-statement.ts';
-import { atOnceIfShort, STEP_WORK, type Work } from '../time-slice.ts';
 import { checkScript } from './script-checks.ts';
 
 /** The statements of a request. */

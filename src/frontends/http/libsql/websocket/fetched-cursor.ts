@@ -1,9 +1,9 @@
 import { PassThrough } from 'node:stream';
 import { enclosed, joined, type Text } from '../../../../formats/long-text.ts';
+import type { ClientSession } from '../../../../sessions/client-session.ts';
 import type { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
-import { AnswerSize } from '../../sessions/answer-size.ts';
-import type { ClientSession } from '../../sessions/client-session.ts';
+import { AnswerSize } from '../../sql/answer-size.ts';
 import type { Step } from '../batch.ts';
 import { CursorLines } from '../cursor.ts';
 import type { LibsqlDependencies } from '../libsql-routes.ts';

@@ -3,9 +3,9 @@ import type { WebSocket } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
 import { type Text, writeText } from '../../../../formats/long-text.ts';
 import type { ClientMemory } from '../../../../gateway/sessions/client-memory.ts';
+import { giveWay, STEP_WORK } from '../../../../runtime/slices/time-slice.ts';
 import { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
-import { giveWay, STEP_WORK } from '../../time-slice.ts';
 import type { Upgraded } from '../../upgrade.ts';
 
 /** Why a WebSocket is closed. */

@@ -1,7 +1,7 @@
 import { clientKey, type Identity } from '../../../../gateway/ports/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { nameOfText } from '../../../../protocol/kinds.ts';
-import type { ClientSession } from '../../sessions/client-session.ts';
+import type { ClientSession } from '../../../../sessions/client-session.ts';
 import type { FetchedCursor } from './fetched-cursor.ts';
 
 /** A stream of a WebSocket. Its client may send requests without waiting for answers, and they run in order. */

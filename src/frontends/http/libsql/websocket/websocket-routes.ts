@@ -1,7 +1,7 @@
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
 import { malformed } from '../../http-error.ts';
-import { acceptedBy } from '../../sessions/accepted-age.ts';
+import { acceptedBy } from '../../sql/accepted-age.ts';
 import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
 import { belowDatabases, type LibsqlDependencies } from '../libsql-routes.ts';
 import { HranaConnection } from './hrana-connection.ts';

@@ -1,5 +1,5 @@
-import type { Gateway } from '../../../gateway/gateway.ts';
-import { openFlag } from '../../../protocol/open-flags.ts';
+import type { Gateway } from '../gateway/gateway.ts';
+import { openFlag } from '../protocol/open-flags.ts';
 import { IdleSessions, type Opening } from './idle-sessions.ts';
 import { LocalLink } from './local-link.ts';
 import { isPassing } from './outcomes.ts';

@@ -1,7 +1,7 @@
 import { DqliteError, type ErrorName, errorTable } from '../../../base/errors.ts';
 import { baseCode, extendedCode } from '../../../base/sqlite-code-names.ts';
+import { OutcomeUnknown, TransactionLost } from '../../../sessions/outcomes.ts';
 import { HttpError } from '../http-error.ts';
-import { OutcomeUnknown, TransactionLost } from './outcomes.ts';
 
 /** An error as clients get it. */
 export interface ToldError {

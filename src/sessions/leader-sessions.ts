@@ -1,5 +1,5 @@
-import { DqliteError } from '../../../base/errors.ts';
-import type { Identity } from '../../../gateway/ports/access.ts';
+import { DqliteError } from '../base/errors.ts';
+import type { Identity } from '../gateway/ports/access.ts';
 import { IdleSessions, type Opening } from './idle-sessions.ts';
 import type { OpenLink } from './link.ts';
 import { isPassing } from './outcomes.ts';

@@ -1,6 +1,6 @@
-import type { Dial } from '../../../../packages/client/src/socket.ts';
-import type { Gateway } from '../../../gateway/gateway.ts';
-import type { Identity } from '../../../gateway/ports/access.ts';
+import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Gateway } from '../gateway/gateway.ts';
+import type { Identity } from '../gateway/ports/access.ts';
 import type { LinkUser, OpenLink } from './link.ts';
 import { LocalLink } from './local-link.ts';
 import { RemoteLink } from './remote-link.ts';

@@ -1,5 +1,5 @@
-import { ClientError } from '../../../../packages/client/src/errors.ts';
-import { DqliteError, errorTable } from '../../../base/errors.ts';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import { DqliteError, errorTable } from '../base/errors.ts';
 import { SessionEnded } from './wire-session.ts';
 
 /** The open transaction is gone, and nothing of it was committed; or the temporary tables are gone. The leader has changed. */

@@ -1,4 +1,4 @@
-import type { ResponseOf } from '../../../protocol/responses.ts';
+import type { ResponseOf } from '../protocol/responses.ts';
 
 /** What a client's SQL connection holds beside an open transaction: see the message `sessionState`. */
 export type SessionState = Omit<ResponseOf<'sessionState'>, 'kind'>;

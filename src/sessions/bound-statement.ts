@@ -1,8 +1,8 @@
-import { lengthOf } from '../../../formats/cells.ts';
-import { encodeParameters } from '../../../protocol/parameters.ts';
-import type { Value } from '../../../protocol/values.ts';
-import { HttpError } from '../http-error.ts';
-import { inSlices } from '../time-slice.ts';
+import { lengthOf } from '../formats/cells.ts';
+import { HttpError } from '../frontends/http/http-error.ts';
+import { encodeParameters } from '../protocol/parameters.ts';
+import type { Value } from '../protocol/values.ts';
+import { inSlices } from '../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { encodeLong, LONG_BYTES } from './long-values.ts';
 import { parameterNames } from './parameter-names.ts';

@@ -1,9 +1,9 @@
 import { hasKeyword, transactionControlOf } from '../../../base/sql-kinds.ts';
 import { lengthOf } from '../../../formats/cells.ts';
+import { mayWrite } from '../../../sessions/statement-effects.ts';
+import type { Rows } from '../../../sessions/wire-session.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
-import { mayWrite } from './statement-effects.ts';
-import type { Rows } from './wire-session.ts';
 
 /**
  * Counts how much of an answer is in memory, against its own limit and against the memory for clients. The rows of a write arrive

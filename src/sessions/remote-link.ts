@@ -1,12 +1,12 @@
 import type { Socket } from 'node:net';
-import { ClientError } from '../../../../packages/client/src/errors.ts';
-import { type Dial, openSocket } from '../../../../packages/client/src/socket.ts';
-import { DqliteError, errorTable } from '../../../base/errors.ts';
-import { anybody, type Identity } from '../../../gateway/ports/access.ts';
-import { type Frame, Framer } from '../../../protocol/framer.ts';
-import { requests } from '../../../protocol/requests.ts';
-import { decodeResponse } from '../../../protocol/responses.ts';
-import { Writer } from '../../../protocol/words.ts';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import { type Dial, openSocket } from '../../packages/client/src/socket.ts';
+import { DqliteError, errorTable } from '../base/errors.ts';
+import { anybody, type Identity } from '../gateway/ports/access.ts';
+import { type Frame, Framer } from '../protocol/framer.ts';
+import { requests } from '../protocol/requests.ts';
+import { decodeResponse } from '../protocol/responses.ts';
+import { Writer } from '../protocol/words.ts';
 import type { Link, LinkUser } from './link.ts';
 import { handshakeWord } from './local-link.ts';
 

@@ -1,4 +1,4 @@
-import { clientKey, type Identity } from '../../../gateway/ports/access.ts';
+import { clientKey, type Identity } from '../gateway/ports/access.ts';
 import type { WireSession } from './wire-session.ts';
 
 /** What a session is opened for. */

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Gateway } from '../../../gateway/gateway.ts';
-import type { Identity } from '../../../gateway/ports/access.ts';
+import type { Gateway } from '../gateway/gateway.ts';
+import type { Identity } from '../gateway/ports/access.ts';
 import { handshakeWord, LocalLink } from './local-link.ts';
 
 /** A session of this server for code that expects a socket. It needs neither a certificate nor an entry for servers in the access file. */

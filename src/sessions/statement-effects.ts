@@ -1,4 +1,4 @@
-import { firstKeyword, leadingTokens, onlyReads, pragmaOf } from '../../../base/sql-kinds.ts';
+import { firstKeyword, leadingTokens, onlyReads, pragmaOf } from '../base/sql-kinds.ts';
 
 /** Pragmas that change the database when they have an argument. */
 const storedPragmas: ReadonlySet<string> = new Set([

@@ -2,9 +2,9 @@ import type { ServerResponse } from 'node:http';
 import type { Index } from '../../../base/ids.ts';
 import { parseTime } from '../../../base/quantities.ts';
 import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
+import type { ClientSession } from '../../../sessions/client-session.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
-import type { ClientSession } from './client-session.ts';
 
 /** An answer names the newest entry that it has seen. The client may send the header back with a later request. */
 export const seenHeader = 'dqlited-seen';

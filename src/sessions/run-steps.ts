@@ -1,4 +1,4 @@
-import { giveWay, UNKNOWN_WORK } from '../time-slice.ts';
+import { giveWay, UNKNOWN_WORK } from '../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { TransactionLost } from './outcomes.ts';
 import type { SessionState } from './session-state.ts';

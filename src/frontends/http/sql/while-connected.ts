@@ -1,5 +1,5 @@
+import type { ClientSession } from '../../../sessions/client-session.ts';
 import type { Exchange } from '../exchange.ts';
-import type { ClientSession } from './client-session.ts';
 
 /** Stops what `run` does when the client leaves. From now on the connection is closed when other clients need its memory. */
 export async function whileConnected<T>(

@@ -1,7 +1,7 @@
-import type { Gateway } from '../../../gateway/gateway.ts';
-import type { Identity } from '../../../gateway/ports/access.ts';
-import type { Output } from '../../../gateway/ports/output.ts';
-import type { RequestLoop } from '../../../gateway/request-loop.ts';
+import type { Gateway } from '../gateway/gateway.ts';
+import type { Identity } from '../gateway/ports/access.ts';
+import type { Output } from '../gateway/ports/output.ts';
+import type { RequestLoop } from '../gateway/request-loop.ts';
 import type { Link, LinkUser } from './link.ts';
 
 /** The first word of every connection: version 1 of the protocol. */

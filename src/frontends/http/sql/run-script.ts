@@ -1,12 +1,12 @@
 import { noParameters } from '../../../protocol/parameters.ts';
+import { inSlices } from '../../../runtime/slices/time-slice.ts';
+import type { ClientSession } from '../../../sessions/client-session.ts';
+import { invitesRepetition, partlyCommitted } from '../../../sessions/outcomes.ts';
+import { runSteps } from '../../../sessions/run-steps.ts';
+import { noReader } from '../../../sessions/wire-session.ts';
 import { utf8Of } from '../body/charset.ts';
 import { Script } from '../body/script.ts';
 import type { HeldMemory } from '../held-memory.ts';
-import { inSlices } from '../time-slice.ts';
-import type { ClientSession } from './client-session.ts';
-import { invitesRepetition, partlyCommitted } from './outcomes.ts';
-import { runSteps } from './run-steps.ts';
-import { noReader } from './wire-session.ts';
 
 /** Runs all statements of a text, one after the other, until one fails. Their rows are dropped. @throws as `ClientSession.run` */
 export async function runScript(

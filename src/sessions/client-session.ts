@@ -1,8 +1,8 @@
-import { DqliteError, errorTable } from '../../../base/errors.ts';
-import { onlyReads } from '../../../base/sql-kinds.ts';
-import type { Identity } from '../../../gateway/ports/access.ts';
-import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
-import type { Parameters } from '../../../protocol/parameters.ts';
+import { DqliteError, errorTable } from '../base/errors.ts';
+import { onlyReads } from '../base/sql-kinds.ts';
+import type { Identity } from '../gateway/ports/access.ts';
+import { type Freshness, newest } from '../gateway/ports/freshness.ts';
+import type { Parameters } from '../protocol/parameters.ts';
 import type { FollowerSessions } from './follower-sessions.ts';
 import type { Opening } from './idle-sessions.ts';
 import type { LeaderSessions } from './leader-sessions.ts';
