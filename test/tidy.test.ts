@@ -58,8 +58,10 @@ const imports = {
   console: 'formats operations/observe',
   embedded: 'native client',
   'operations/metrics': 'gateway/ports runtime/process cluster/consensus operations/observe',
+  'runtime/slices': 'formats',
+  sessions: 'protocol gateway/ports gateway client formats runtime/slices',
   'frontends/http':
-    'protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
+    'sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
   kysely: '',
   'operations/backup':
     'protocol native vfs replica archive runtime/process operations/observe cluster/raft-thread',

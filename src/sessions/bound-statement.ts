@@ -1,10 +1,10 @@
 import { lengthOf } from '../formats/cells.ts';
-import { HttpError } from '../frontends/http/http-error.ts';
 import { encodeParameters } from '../protocol/parameters.ts';
 import type { Value } from '../protocol/values.ts';
 import { inSlices } from '../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
 import { encodeLong, LONG_BYTES } from './long-values.ts';
+import { MissingValue } from './outcomes.ts';
 import { parameterNames } from './parameter-names.ts';
 import type { Ran, RowsReader } from './wire-session.ts';
 
@@ -22,7 +22,7 @@ export const noNames: Bound['named'] = new Map();
 const STATEMENT_BYTES = 128;
 const VALUE_BYTES = 64;
 
-/** Runs a statement. @throws as `ClientSession.run`; HttpError when a value is missing */
+/** Runs a statement. @throws as `ClientSession.run`; MissingValue */
 export async function runBound(
   session: ClientSession,
   statement: Bound,
@@ -49,10 +49,6 @@ function inOrder(names: readonly string[], { named, values }: Bound): Value[] {
   return names.map((name, i) => {
     const value = named.get(name) ?? named.get(name.slice(1)) ?? values[i];
     if (value !== undefined) return value;
-    throw new HttpError(
-      400,
-      'ARGS_INVALID',
-      `there is no value for the parameter ${name || i + 1}`,
-    );
+    throw new MissingValue(`there is no value for the parameter ${name || i + 1}`);
   });
 }

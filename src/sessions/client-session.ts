@@ -3,9 +3,7 @@ import { onlyReads } from '../base/sql-kinds.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
 import type { Parameters } from '../protocol/parameters.ts';
-import type { FollowerSessions } from './follower-sessions.ts';
 import type { Opening } from './idle-sessions.ts';
-import type { LeaderSessions } from './leader-sessions.ts';
 import {
   hasLostDatabase,
   isInDoubt,
@@ -15,6 +13,7 @@ import {
   TransactionLost,
 } from './outcomes.ts';
 import { newState, type SessionState } from './session-state.ts';
+import type { Sessions } from './sessions.ts';
 import { beginsReadOnly, mayCommit } from './statement-effects.ts';
 import type { Ran, RowsReader, StatementDetails, WireSession } from './wire-session.ts';
 
@@ -23,14 +22,6 @@ const MAX_REPETITIONS = 10;
 
 // https://www.sqlite.org/rescode.html
 const sqliteCode = { readOnly: 8, constraint: 19 } as const;
-
-/** Where the statements of HTTP clients run. */
-export interface Sessions {
-  readonly leader: LeaderSessions;
-  /** For reads of clients that have no session on the leader. */
-  readonly follower: FollowerSessions;
-  readonly maxStatementBytes: number;
-}
 
 /** A request to a session. */
 interface Question<T> {
@@ -42,7 +33,7 @@ interface Question<T> {
 }
 
 /**
- * The SQL connection of one HTTP client. It begins as a new connection, whichever session it gets. Between transactions it moves
+ * The SQL connection of one client of a front end. It begins as a new connection, whichever session it gets. Between transactions it moves
  * to the next leader, together with its settings and counts. Then a statement that was certainly not executed is sent again, and
  * the client hears nothing of it.
  */
@@ -57,7 +48,7 @@ export class ClientSession {
   #state = newState;
   /** The transaction or the temporary tables are gone. Every later statement fails, because it could rely on them. */
   #lost: TransactionLost | undefined;
-  /** An error that SQLite would never give, so no client expects it. The rest of the HTTP request fails with it. */
+  /** An error that SQLite would never give, so no client expects it. The rest of the client's request fails with it. */
   #halted: Error | undefined;
   /** The open transaction has begun as READONLY. */
   #onlyReads = false;
@@ -98,7 +89,7 @@ export class ClientSession {
     return this.#lost !== undefined;
   }
 
-  /** An HTTP request begins. @param accepted how new the data must be that a follower answers it with */
+  /** A request of the client begins. @param accepted how new the data must be that a follower answers it with */
   beginRequest(accepted: Freshness): void {
     this.#accepted = accepted;
     this.#halted = undefined;

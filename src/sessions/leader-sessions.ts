@@ -1,28 +1,22 @@
 import { DqliteError } from '../base/errors.ts';
-import type { Identity } from '../gateway/ports/access.ts';
 import { IdleSessions, type Opening } from './idle-sessions.ts';
-import type { OpenLink } from './link.ts';
+import type { Links } from './links.ts';
 import { isPassing } from './outcomes.ts';
 import { WireSession } from './wire-session.ts';
 
-/** What `LeaderSessions` needs to find the leader. */
-export interface LeaderSessionsDependencies {
-  /** The way to the server that leads now, or is about to. */
-  readonly findLeader: (identity: Identity) => Promise<OpenLink>;
-  /** How long clients wait for a leader. */
-  readonly waitMs: number;
-}
+/** How long clients wait for a leader. */
+export const LEADER_WAIT_MS = 15_000;
 
 /** The pause before the leader is looked for again. */
 const PAUSE_MS = 50;
 
 /** Lends sessions on the leader, which is this server or another one. */
 export class LeaderSessions {
-  readonly #deps: LeaderSessionsDependencies;
+  readonly #links: Links;
   readonly #idle = new IdleSessions();
 
-  constructor(deps: LeaderSessionsDependencies) {
-    this.#deps = deps;
+  constructor(links: Links) {
+    this.#links = links;
   }
 
   /**
@@ -44,11 +38,11 @@ export class LeaderSessions {
   }
 
   async #open({ database, identity }: Opening): Promise<WireSession> {
-    const deadline = performance.now() + this.#deps.waitMs;
+    const deadline = performance.now() + LEADER_WAIT_MS;
     for (;;) {
       let reason = '';
       try {
-        return await WireSession.open(await this.#deps.findLeader(identity), database);
+        return await WireSession.open(await this.#links.toLeader(identity), database);
       } catch (error) {
         if (!isPassing(error)) throw error;
         reason = (error as Error).message;

@@ -1,5 +1,5 @@
 /**
- * Carries messages of dqlite's protocol to the server that leads, which may be this one. So HTTP clients have the same
+ * Carries messages of dqlite's protocol to the server that leads, which may be this one. So the clients of every front end have the same
  * sessions, with the same waiting, limits and checks, as clients that speak the protocol themselves.
  */
 export interface Link {
@@ -12,7 +12,7 @@ export interface Link {
   close(): void;
 }
 
-/** Who gets the answers. */
+/** The receiver of the answers. */
 export interface LinkUser {
   /** Bytes of answers have arrived, in pieces of any size. */
   received(bytes: Buffer): void;

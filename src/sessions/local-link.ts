@@ -11,12 +11,13 @@ const nothing = Buffer.alloc(0);
 
 /** A session of this server, without a socket. */
 export class LocalLink implements Link, Output {
-  /** Shown in lists of running statements. */
-  readonly client = 'HTTP';
+  readonly client: string;
   readonly #user: LinkUser;
   readonly #requests: RequestLoop;
 
-  constructor(gateway: Gateway, identity: Identity, user: LinkUser) {
+  /** @param client shown in lists of running statements */
+  constructor(gateway: Gateway, client: string, identity: Identity, user: LinkUser) {
+    this.client = client;
     this.#user = user;
     this.#requests = gateway.accept(this, identity);
     this.#requests.receive(handshakeWord);

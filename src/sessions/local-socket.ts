@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { Gateway } from '../gateway/gateway.ts';
 import type { Identity } from '../gateway/ports/access.ts';
-import { handshakeWord, LocalLink } from './local-link.ts';
+import type { Links } from './links.ts';
+import { handshakeWord } from './local-link.ts';
 
 /** A session of this server for code that expects a socket. It needs neither a certificate nor an entry for servers in the access file. */
-export function localSocket(gateway: Gateway, identity: Identity): Socket {
+export function localSocket(links: Links, identity: Identity): Socket {
   // The link has made the handshake.
   let skipped = 0;
   const socket = new Duplex({
@@ -28,7 +28,7 @@ export function localSocket(gateway: Gateway, identity: Identity): Socket {
       done(error);
     },
   });
-  const link = new LocalLink(gateway, identity, {
+  const link = links.toHere(identity)({
     received: (bytes) => void socket.push(Buffer.from(bytes)),
     ended: () => void socket.push(null),
     get unreadBytes() {

@@ -1,11 +1,11 @@
-/** Texts of megabytes on their way between HTTP and a session. To convert UTF-8 takes 5 ms for each megabyte that is not ASCII. */
+/** Texts of megabytes on their way between a front end and a session. To convert UTF-8 takes 5 ms for each megabyte that is not ASCII. */
 import { lengthOf } from '../formats/cells.ts';
-import { stringOf, utf8Of } from '../frontends/http/body/charset.ts';
 import type { Frame } from '../protocol/framer.ts';
 import { encodeParameters, type Parameters } from '../protocol/parameters.ts';
 import { type Response, responses } from '../protocol/responses.ts';
 import { type Value, valueCode } from '../protocol/values.ts';
 import { Reader, Writer } from '../protocol/words.ts';
+import { stringOf, utf8Of } from '../runtime/slices/long-bytes.ts';
 import { STEP_WORK, type Work } from '../runtime/slices/time-slice.ts';
 
 /** Messages and parameters above this size are converted in pieces. */

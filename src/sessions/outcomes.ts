@@ -14,6 +14,12 @@ export class OutcomeUnknown extends Error {
   readonly code = 'OUTCOME_UNKNOWN';
 }
 
+/** A statement has a parameter for which the client has sent no value. The statement was not executed. */
+export class MissingValue extends Error {
+  override readonly name = 'MissingValue';
+  readonly code = 'ARGS_INVALID';
+}
+
 /** There is no session, because the server does not lead, cannot be reached or does not answer. */
 export function isPassing(error: unknown): boolean {
   return error instanceof ClientError || error instanceof SessionEnded || isRefusal(error);
@@ -45,7 +51,7 @@ export function invitesRepetition(error: unknown): error is Error {
   return error instanceof DqliteError && (error.wire & 0xff) === errorTable.busy.wire;
 }
 
-/** The error for a script of which only a part is committed. A client must not run the whole script again. */
+/** The error for a script of which only the first statements are committed. A client must not run the whole script again. */
 export function partlyCommitted(statements: number, cause: string): OutcomeUnknown {
   return new OutcomeUnknown(
     `the script is committed up to its statement ${statements}, and no further: ${cause}`,

@@ -8,6 +8,7 @@ import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { anybody } from '../../gateway/ports/access.ts';
 import type { Audit } from '../../operations/observe/audit.ts';
+import type { Links } from '../../sessions/links.ts';
 import { localSocket } from '../../sessions/local-socket.ts';
 import { parseJson } from './body/json.ts';
 import { shown } from './body/values.ts';
@@ -26,6 +27,7 @@ export interface DatabaseRoutesDependencies {
   /** Connects to other servers. */
   readonly dial: Dial;
   readonly gateway: Gateway;
+  readonly links: Links;
 }
 
 /** As for `dqlited database`. The work also ends when the client leaves. */
@@ -92,7 +94,7 @@ function databasesFor(
   const { address, gateway } = deps;
   const own = parseAddress(address);
   const asServer: Dial = (endpoint, how) =>
-    isDeepStrictEqual(endpoint, own) ? localSocket(gateway, anybody) : deps.dial(endpoint, how);
+    isDeepStrictEqual(endpoint, own) ? localSocket(deps.links, anybody) : deps.dial(endpoint, how);
   const dial =
     identity === anybody
       ? asServer

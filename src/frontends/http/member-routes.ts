@@ -1,11 +1,11 @@
-import type { Identity } from '../../gateway/ports/access.ts';
 import { Framer } from '../../protocol/framer.ts';
 import type { Role } from '../../protocol/log.ts';
 import { type Request, requests } from '../../protocol/requests.ts';
 import { decodeResponse } from '../../protocol/responses.ts';
 import { clientRoleNumber } from '../../protocol/roles.ts';
 import { Writer } from '../../protocol/words.ts';
-import type { Link, OpenLink } from '../../sessions/link.ts';
+import type { Link } from '../../sessions/link.ts';
+import type { Links } from '../../sessions/links.ts';
 import { shown } from './body/values.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
@@ -15,11 +15,8 @@ const roles: readonly Role[] = ['voter', 'standby', 'spare'];
 /** The answers are short. */
 const MAX_ANSWER_BYTES = 64 * 1024;
 
-/** The way to the leader for a client with this identity. */
-type FindLeader = (identity: Identity) => Promise<OpenLink>;
-
 /** Changes of the members. They take the same way as those of `dqlited cluster`, with the same checks. */
-export function memberRoutes(findLeader: FindLeader): readonly Route[] {
+export function memberRoutes(links: Links): readonly Route[] {
   const change = (
     method: Route['method'],
     path: string,
@@ -29,7 +26,7 @@ export function memberRoutes(findLeader: FindLeader): readonly Route[] {
     path,
     needs: 'admin',
     handle: async (exchange) => {
-      await askLeader(findLeader, exchange, await requestOf(exchange));
+      await askLeader(links, exchange, await requestOf(exchange));
       exchange.json({});
     },
   });
@@ -75,12 +72,8 @@ function badInput(message: string): HttpError {
 }
 
 /** Sends one request to the leader, and waits until the change is committed. @throws HttpError */
-async function askLeader(
-  findLeader: FindLeader,
-  { identity }: Exchange,
-  request: Request,
-): Promise<void> {
-  const openLink = await findLeader(identity);
+async function askLeader(links: Links, { identity }: Exchange, request: Request): Promise<void> {
+  const openLink = await links.toLeader(identity);
   const framer = new Framer(MAX_ANSWER_BYTES);
   let link: Link | undefined;
   try {

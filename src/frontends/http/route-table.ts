@@ -6,10 +6,9 @@ import { seldom } from '../../operations/observe/warnings.ts';
 import type { Config } from '../../operations/settings/config.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { Invitations } from '../../security/certificates/invitations.ts';
-import type { Sessions } from '../../sessions/client-session.ts';
-import { findLeader } from '../../sessions/find-leader.ts';
-import { FollowerSessions } from '../../sessions/follower-sessions.ts';
-import { LeaderSessions } from '../../sessions/leader-sessions.ts';
+import { LEADER_WAIT_MS } from '../../sessions/leader-sessions.ts';
+import { Links } from '../../sessions/links.ts';
+import { createSessions } from '../../sessions/sessions.ts';
 import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
@@ -24,7 +23,7 @@ import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
 import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
-/** The parts of the server that handlers of routes work with. */
+/** The modules of the server that handlers of routes work with. */
 export interface ServerView {
   readonly access: ClientAccess;
   readonly config: Config;
@@ -37,9 +36,6 @@ export interface ServerView {
   readonly version: string;
 }
 
-/** How long HTTP clients wait for a leader. */
-const LEADER_WAIT_MS = 15_000;
-
 /**
  * Everything that the server answers over HTTP. `Route` says what a row means, and how to add one. This module is loaded with
  * the first HTTP connection.
@@ -50,14 +46,8 @@ export function routeTable(
   address: string,
 ): Pick<HttpServerDependencies, 'routes' | 'upgrades'> {
   const { config, gateway } = server;
-  const sessions: Sessions = {
-    leader: new LeaderSessions({
-      findLeader: (identity) => findLeader(gateway, identity, server.dial),
-      waitMs: LEADER_WAIT_MS,
-    }),
-    follower: new FollowerSessions(gateway),
-    maxStatementBytes: config.maxStatementSize,
-  };
+  const links = new Links({ gateway, dial: server.dial, frontEnd: 'HTTP' });
+  const sessions = createSessions(links, config.maxStatementSize);
   const onNameless = seldom(() =>
     server.logger.warn(
       { database: defaultDatabase },
@@ -84,7 +74,7 @@ export function routeTable(
     }),
     ...libsqlRoutes(libsql),
     ...dumpRoutes(libsql),
-    ...databaseRoutes({ address, audit: server.access.audit, dial: server.dial, gateway }),
+    ...databaseRoutes({ address, audit: server.access.audit, dial: server.dial, gateway, links }),
   ];
   const mayRedirect = config.httpOnMainPort && !config.databaseByHost;
   const witness = { gateway, mayRedirect, waitMs: LEADER_WAIT_MS };
@@ -92,7 +82,7 @@ export function routeTable(
     ...operationsRoutes(server.operations),
     admissionRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
-    ...memberRoutes((identity) => findLeader(gateway, identity, server.dial)),
+    ...memberRoutes(links),
     ...serverRoutes(server.version),
     ...(config.witness ? redirectedRoutes(forSql, witness) : forSql),
   ];

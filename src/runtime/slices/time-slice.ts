@@ -1,5 +1,5 @@
 /**
- * Long work for HTTP clients runs on the main thread, and gives way so that other clients are answered. All requests share one time
+ * Long work of front ends runs on the main thread, and gives way so that other clients are answered. All requests share one time
  * slice in each turn of the event loop: the wait of a short request does not grow with the number of long ones.
  */
 
@@ -21,7 +21,7 @@ let workSinceLook = 0;
 /** Undefined: no slice has begun in this turn. */
 let sliceEndsAt: number | undefined;
 
-/** Call this after each part of long work, and wait for the promise if there is one. */
+/** Call this after each step of long work, and wait for the promise if there is one. */
 export function giveWay(work: number): Promise<void> | undefined {
   workSinceLook += work;
   if (workSinceLook < WORK_BETWEEN_LOOKS) return undefined;
@@ -31,7 +31,7 @@ export function giveWay(work: number): Promise<void> | undefined {
   return undefined;
 }
 
-/** Does work to its end, and gives way between its parts. */
+/** Does work to its end, and gives way between its steps. */
 export async function inSlices<Result>(work: Work<Result>): Promise<Result> {
   return atOnceIfShort(work);
 }

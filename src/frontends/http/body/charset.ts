@@ -2,14 +2,10 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
 import { TextDecoder } from 'node:util';
 import { markedEncoding } from '../../../base/text-file.ts';
-import { piecesOf } from '../../../formats/long-text.ts';
+import { characterStart, joined, PIECE_BYTES } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError, malformed } from '../http-error.ts';
-import { joined } from './read-body.ts';
-
-/** Long texts are decoded and checked in pieces of this size. */
-const PIECE_BYTES = 64 * 1024;
 
 /** Bodies that declare these are not converted. A decoder would take ASCII for Windows-1252. */
 const likeUtf8 = /^(utf-?8|(us-)?ascii)$/i;
@@ -52,36 +48,6 @@ export function* firstInvalidByte(bytes: Buffer): Work<number | undefined> {
     start = end;
   }
   return undefined;
-}
-
-/** The place at or shortly before `offset` at which UTF-8 can be cut. */
-export function characterStart(bytes: Buffer, offset: number): number {
-  if (offset >= bytes.length) return bytes.length;
-  let at = offset;
-  while (at > offset - 3 && ((bytes[at] as number) & 0xc0) === 0x80) at--;
-  return at;
-}
-
-/** `bytes.toString()`, which can be interrupted. */
-export function* stringOf(bytes: Buffer): Work<string> {
-  let text = '';
-  for (let start = 0; start < bytes.length; ) {
-    const end = characterStart(bytes, start + PIECE_BYTES);
-    text += bytes.toString('utf8', start, end);
-    yield end - start;
-    start = end;
-  }
-  return text;
-}
-
-/** `Buffer.from(text)`, which can be interrupted. */
-export function* utf8Of(text: string): Work<Buffer> {
-  const pieces: Buffer[] = [];
-  for (const piece of piecesOf(text)) {
-    pieces.push(Buffer.from(piece));
-    yield piece.length;
-  }
-  return yield* joined(pieces);
 }
 
 /** The answer to bytes that are no UTF-8. */

@@ -1,5 +1,5 @@
+import { characterStart } from '../../../runtime/slices/long-bytes.ts';
 import type { Work } from '../../../runtime/slices/time-slice.ts';
-import { characterStart } from './charset.ts';
 
 /** A place in a text, in characters: the position counts from 0, line and column from 1. */
 export type Place = { readonly position: number; readonly line: number; readonly column: number };

@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
-import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
+import { joined } from '../../../runtime/slices/long-bytes.ts';
+import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import { type HeldMemory, memoryUsedUp } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
 import { startTogether } from '../together.ts';
@@ -60,17 +61,6 @@ export function readBody(
       }
     });
   });
-}
-
-/** `Buffer.concat`, which can be interrupted. */
-export function* joined(pieces: readonly Buffer[]): Work<Buffer> {
-  const whole = Buffer.allocUnsafe(pieces.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    at += piece.copy(whole, at);
-    yield PIECE_BYTES + piece.length;
-  }
-  return whole;
 }
 
 function tooLarge({ bytes, setting }: BodyLimit): HttpError {

@@ -1,4 +1,5 @@
-import { ClientSession, type Sessions } from '../../../sessions/client-session.ts';
+import { ClientSession } from '../../../sessions/client-session.ts';
+import type { Sessions } from '../../../sessions/sessions.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
 import { namedDatabase, openingFor } from '../named-database.ts';

@@ -1,6 +1,6 @@
 import { DqliteError, type ErrorName, errorTable } from '../../../base/errors.ts';
 import { baseCode, extendedCode } from '../../../base/sqlite-code-names.ts';
-import { OutcomeUnknown, TransactionLost } from '../../../sessions/outcomes.ts';
+import { MissingValue, OutcomeUnknown, TransactionLost } from '../../../sessions/outcomes.ts';
 import { HttpError } from '../http-error.ts';
 
 /** An error as clients get it. */
@@ -41,6 +41,7 @@ export function shortened(text: string): string {
 export function toldError(error: unknown, isExtended: boolean): ToldError {
   if (
     error instanceof HttpError ||
+    error instanceof MissingValue ||
     error instanceof TransactionLost ||
     error instanceof OutcomeUnknown
   ) {

@@ -1,0 +1,20 @@
+import { FollowerSessions } from './follower-sessions.ts';
+import { LeaderSessions } from './leader-sessions.ts';
+import type { Links } from './links.ts';
+
+/** The pools from which each `ClientSession` of a front end borrows. */
+export interface Sessions {
+  readonly leader: LeaderSessions;
+  /** For reads of clients that have no session on the leader. */
+  readonly follower: FollowerSessions;
+  readonly maxStatementBytes: number;
+}
+
+/** Makes the pools of one front end. */
+export function createSessions(links: Links, maxStatementBytes: number): Sessions {
+  return {
+    leader: new LeaderSessions(links),
+    follower: new FollowerSessions(links),
+    maxStatementBytes,
+  };
+}
