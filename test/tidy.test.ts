@@ -60,8 +60,9 @@ const imports = {
   'operations/metrics': 'gateway/ports runtime/process cluster/consensus operations/observe',
   'runtime/slices': 'formats',
   sessions: 'protocol gateway/ports gateway client formats runtime/slices',
+  live: 'gateway/sessions operations/observe',
   'frontends/http':
-    'sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
+    'live sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
   kysely: '',
   'operations/backup':
     'protocol native vfs replica archive runtime/process operations/observe cluster/raft-thread',

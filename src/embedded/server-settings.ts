@@ -313,6 +313,11 @@ export interface ServerSettings {
    */
   readonly maxConnections?: number;
   /**
+   * Largest number of open feeds and live queries.
+   * Default: `10000`
+   */
+  readonly maxSubscriptions?: number;
+  /**
    * TLS handshakes a second with the clients of one address that show no accepted certificate.
    * Further clients without a certificate wait, and those of other addresses do not notice it. Raise the limit when many clients with passwords come through one proxy, and open a connection for each request.
    * Default: `64`

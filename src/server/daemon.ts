@@ -18,6 +18,7 @@ import { Listener } from '../frontends/dqlite/listener.ts';
 import type { HttpServer } from '../frontends/http/http-server.ts';
 import { LazyHttpServer } from '../frontends/http/lazy-http-server.ts';
 import { Gateway } from '../gateway/gateway.ts';
+import { Subscriptions } from '../live/subscriptions.ts';
 import { loadNativeAddon } from '../native/addon.ts';
 import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { serveControl } from '../operations/observe/control.ts';
@@ -88,6 +89,7 @@ export class Daemon {
   readonly #duties: LeaderDuties;
   readonly #http: LazyHttpServer;
   readonly #operations: ServerOperations;
+  readonly #subscriptions: Subscriptions;
   readonly #invitations = new Invitations(nodeClock);
   readonly #stopping = new AbortController();
   #control: { close(): void } | undefined;
@@ -267,6 +269,12 @@ export class Daemon {
       }),
       logger,
     });
+    let lastSubscription = 1_000_000_000;
+    this.#subscriptions = new Subscriptions({
+      limit: config.maxSubscriptions,
+      nextId: () => ++lastSubscription,
+      shared: this.#gateway.shared,
+    });
     this.#operations = new ServerOperations({
       ...built,
       ...deps,
@@ -277,6 +285,7 @@ export class Daemon {
         raft.setLogLevel(level);
       }),
       slowStatements,
+      subscriptions: this.#subscriptions,
       archive: () => this.#archive?.status,
       scrub: () => this.#duties.scrub.status,
     });
@@ -337,6 +346,7 @@ export class Daemon {
     const { dial, directory, httpListener, identity, listener, place, raft, tls } = this.#built;
     this.#stopping.abort();
     this.#duties.stop();
+    this.#subscriptions.stop();
     const deadline = performance.now() + config.stopTimeout;
     const { consensus } = raft;
     // The listener still accepts connections: the next leader may have to connect to this server to win its election.
@@ -433,6 +443,7 @@ export class Daemon {
       logger,
       operations: this.#operations,
       invitations: this.#invitations,
+      subscriptions: this.#subscriptions,
       version: this.#deps.version,
     };
     return createHttpServer({ server, address: this.address });

@@ -7,12 +7,18 @@ import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/thread-messages.ts';
 import type { Listener } from '../frontends/dqlite/listener.ts';
 import type { Gateway } from '../gateway/gateway.ts';
-import type { Interruption, SessionStatus } from '../gateway/ports/session-status.ts';
+import type { Subscriptions } from '../live/subscriptions.ts';
 import { system } from '../native/system.ts';
 import { type Health, healthOf } from '../operations/observe/health.ts';
 import type { LiveSettings, SettingStatus } from '../operations/observe/live-settings.ts';
 import { LoadHistory, type LoadMoment } from '../operations/observe/load-history.ts';
-import type { DatabaseStatus, Load, Operations } from '../operations/observe/operations.ts';
+import type {
+  ClientStatus,
+  DatabaseStatus,
+  Killed,
+  Load,
+  Operations,
+} from '../operations/observe/operations.ts';
 import { type ClusterOverview, overviewOf } from '../operations/observe/overview.ts';
 import type { LogEntry, ServerLog } from '../operations/observe/server-log.ts';
 import type { SlowStatements, SlowText } from '../operations/observe/slow-statements.ts';
@@ -76,6 +82,7 @@ export interface ServerOperationsDependencies {
   readonly slowStatements: SlowStatements;
   readonly sqlThreads: ThreadPool;
   readonly store: PageStore;
+  readonly subscriptions: Subscriptions;
 }
 
 /** Looks at the parts of a server for its operators. */
@@ -143,6 +150,7 @@ export class ServerOperations implements Operations {
       requests: gateway.shared.times,
       auditEvents: access.audit.counts,
       requestsUnderWay: gateway.busySessionCount,
+      subscriptions: this.#deps.subscriptions.counts,
       databases: await this.databases(),
       clientBytes: gateway.shared.clientMemory.heldBytes,
       pageBytes: store.memory.presentPages * PAGE_BYTES,
@@ -188,17 +196,18 @@ export class ServerOperations implements Operations {
     };
   }
 
-  async sessions(): Promise<readonly SessionStatus[]> {
-    const order = ['statement', 'transaction', 'nothing'];
-    return this.#deps.gateway
-      .sessions()
+  async sessions(): Promise<readonly ClientStatus[]> {
+    const { gateway, subscriptions } = this.#deps;
+    const order = ['statement', 'transaction', 'subscription', 'nothing'];
+    return [...gateway.sessions(), ...subscriptions.list()]
       .sort((a, b) => order.indexOf(a.doing) - order.indexOf(b.doing))
       .slice(0, MAX_SESSIONS);
   }
 
-  async kill(id: number, by = HERE): Promise<{ readonly ended: Interruption }> {
-    const ended = this.#deps.gateway.interrupt(id);
-    if (ended === 'statement' || ended === 'transaction') {
+  async kill(id: number, by = HERE): Promise<{ readonly ended: Killed }> {
+    const { gateway, subscriptions } = this.#deps;
+    const ended = subscriptions.kill(id) ? 'subscription' : gateway.interrupt(id);
+    if (ended === 'statement' || ended === 'transaction' || ended === 'subscription') {
       this.#deps.access.audit.record('client interrupted', { name: by, connection: id, ended });
     }
     return { ended };

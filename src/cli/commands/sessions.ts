@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
-import type { Interruption, SessionStatus } from '../../gateway/ports/session-status.ts';
+import type { ClientStatus, Killed } from '../../operations/observe/operations.ts';
 import { duration } from '../duration.ts';
 import { askLocalServer, type LocalServerOptions, withLocalServer } from '../local-server.ts';
 import { textTable } from '../output/table.ts';
@@ -16,9 +16,10 @@ interface SessionsOptions extends LocalServerOptions {
 const TIMEOUT_MS = 5000;
 
 /** What `dqlited kill` says about each outcome. The command fails when it has ended nothing. */
-const outcomes: { readonly [outcome in Interruption]: string } = {
+const outcomes: { readonly [outcome in Killed]: string } = {
   statement: 'the statement is ended',
   transaction: 'the open transaction is rolled back',
+  subscription: 'the subscription is ended',
   commit: 'the statement has run already, and waits until the other servers have it',
   nothing: 'this client runs no statement and has no open transaction',
   gone: 'there is no such connection: see `dqlited sessions`',
@@ -50,7 +51,7 @@ Examples:
   const kill = program
     .command('kill')
     .argument('<ID>', 'the number of the connection, from `dqlited sessions` or `dqlited top`')
-    .description('end the running statement of a client, or else its open transaction')
+    .description('end the running statement of a client, its open transaction, or a subscription')
     .addHelpText(
       'after',
       `
@@ -64,14 +65,14 @@ Example:
       throw new UsageError(`"${text}" is not the number of a connection: see \`dqlited sessions\``);
     }
     const { ended } = await askLocalServer(options, terminal.environment, 'kill', Number(text));
-    const isEnded = ended === 'statement' || ended === 'transaction';
+    const isEnded = ended === 'statement' || ended === 'transaction' || ended === 'subscription';
     if (!isEnded) throw new Failure(outcomes[ended]);
     say(terminal, outcomes[ended]);
   });
 }
 
 /** One line for each client. */
-export function sessionsTable(sessions: readonly SessionStatus[], sqlLength = 60): string {
+export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60): string {
   const rows = sessions.map((session) => [
     String(session.id),
     session.client,
@@ -86,7 +87,9 @@ export function sessionsTable(sessions: readonly SessionStatus[], sqlLength = 60
   return textTable(header, rows);
 }
 
-function textOf({ doing, sql }: SessionStatus): string {
+function textOf({ doing, sql }: ClientStatus): string {
   if (doing === 'transaction') return '(a transaction is open)';
-  return sql?.replaceAll(/\s+/g, ' ') ?? '-';
+  const text = sql?.replaceAll(/\s+/g, ' ');
+  if (doing === 'subscription') return text === undefined ? '(the feed)' : `(live) ${text}`;
+  return text ?? '-';
 }

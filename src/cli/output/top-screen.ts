@@ -1,7 +1,6 @@
 import { counted } from '../../base/trace.ts';
-import type { SessionStatus } from '../../gateway/ports/session-status.ts';
 import { type RequestRates, ratesBetween } from '../../operations/observe/load-rates.ts';
-import type { Load } from '../../operations/observe/operations.ts';
+import type { ClientStatus, Load } from '../../operations/observe/operations.ts';
 import type { Status } from '../../operations/observe/status.ts';
 import { sessionsTable } from '../commands/sessions.ts';
 import { duration } from '../duration.ts';
@@ -13,14 +12,14 @@ export interface TopView {
   /** An earlier reading. */
   readonly before: Load;
   readonly load: Load;
-  readonly sessions: readonly SessionStatus[];
+  readonly sessions: readonly ClientStatus[];
 }
 
 /** The screen of `dqlited top`, without control characters. */
 export function topLines({ status, before, load, sessions }: TopView): string[] {
   const rates = ratesBetween(before, load);
   const { waiting, running, replicating, sending } = rates.phases;
-  const busy = sessions.filter(({ doing }) => doing !== 'nothing');
+  const busy = sessions.filter(({ doing }) => doing === 'statement' || doing === 'transaction');
   const lines = [
     `dqlited ${status.id} at ${status.address}, ${stateOf(status)}, term ${status.term}, up ${duration(status.uptimeMs)}`,
     '',

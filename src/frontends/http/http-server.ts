@@ -11,6 +11,7 @@ import type { HttpLogin } from './login.ts';
 import { admitListedPage, refuseForeignPages, type Site } from './origin.ts';
 import { type Match, type Place, type Route, Router } from './route.ts';
 import { SafeResponse } from './safe-response.ts';
+import { isSubscription } from './subscriptions/subscribe.ts';
 import {
   refuseUpgrade,
   type Upgraded,
@@ -202,7 +203,7 @@ export class HttpServer {
         if (now - since > ARRIVAL_MS[response === undefined ? 'head' : 'body']) socket.destroy();
       } else if (response.headersSent && identity?.proof === 'token' && !identity.rights?.known) {
         // A client that reads slowly must not get rows for longer than its token lasts.
-        socket.destroy();
+        if (!isSubscription(response)) socket.destroy();
       }
     }
   }

@@ -1,6 +1,7 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
+import type { Subscriptions } from '../../live/subscriptions.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
 import { seldom } from '../../operations/observe/warnings.ts';
 import type { Config } from '../../operations/settings/config.ts';
@@ -33,6 +34,7 @@ export interface ServerView {
   readonly logger: Logger;
   readonly operations: Operations;
   readonly invitations: Invitations;
+  readonly subscriptions: Subscriptions;
   readonly version: string;
 }
 

@@ -52,6 +52,23 @@ const requestMetrics: readonly Metric[] = [
     read: ({ status }) => [{ value: status.connections }],
   },
   {
+    name: 'dqlited_subscriptions',
+    type: 'gauge',
+    help: 'Open subscriptions. kind: changes or live',
+    read: ({ subscriptions }) =>
+      Object.entries(subscriptions).map(([kind, { open }]) => ({ labels: { kind }, value: open })),
+  },
+  {
+    name: 'dqlited_subscription_lines_total',
+    type: 'counter',
+    help: 'Lines sent to subscribers',
+    read: ({ subscriptions }) =>
+      Object.entries(subscriptions).map(([kind, { lines }]) => ({
+        labels: { kind },
+        value: lines,
+      })),
+  },
+  {
     name: 'dqlited_client_memory_bytes',
     type: 'gauge',
     help: 'Memory for messages, prepared statements and unread answers of all clients: see --max-client-memory',

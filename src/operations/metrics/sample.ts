@@ -3,7 +3,7 @@ import type { RequestTimes } from '../../gateway/ports/request-times.ts';
 import type { ProcessSample } from '../../runtime/process/process-sample.ts';
 import type { Audit } from '../observe/audit.ts';
 import type { Health } from '../observe/health.ts';
-import type { DatabaseStatus } from '../observe/operations.ts';
+import type { DatabaseStatus, SubscriptionCounts } from '../observe/operations.ts';
 import type { Status } from '../observe/status.ts';
 
 /** Everything that the metrics are computed from, at one moment. */
@@ -16,6 +16,7 @@ export interface Sample {
   readonly auditEvents: Audit['counts'];
   /** Requests that are not answered yet. */
   readonly requestsUnderWay: number;
+  readonly subscriptions: SubscriptionCounts;
   readonly databases: readonly DatabaseStatus[];
   /** Memory for messages and prepared statements of all clients. */
   readonly clientBytes: number;

@@ -28,12 +28,12 @@ export interface Operations {
   history(): Promise<readonly LoadMoment[]>;
   databases(): Promise<readonly DatabaseStatus[]>;
   /** The connected clients. Those that do something come first. At most 1000. */
-  sessions(): Promise<readonly SessionStatus[]>;
+  sessions(): Promise<readonly ClientStatus[]>;
   /**
-   * Ends the running statement of a client, or else its open transaction. `id` is the number of its connection. `by` is the name of
+   * Ends a subscription, or the running statement of a client, or else its open transaction. `id` is the number of its connection. `by` is the name of
    * the operator, for the audit trail.
    */
-  kill(id: number, by?: string): Promise<{ readonly ended: Interruption }>;
+  kill(id: number, by?: string): Promise<{ readonly ended: Killed }>;
   slowStatements(): Promise<readonly SlowText[]>;
   /** The last lines of the log, the newest first. */
   log(): Promise<readonly LogEntry[]>;
@@ -45,6 +45,19 @@ export interface Operations {
     by?: string,
   ): Promise<{ readonly problem: string | undefined }>;
 }
+
+/** A session or a subscription. The feed of a database is a subscription without `sql`. */
+export type ClientStatus = Omit<SessionStatus, 'doing'> & {
+  readonly doing: SessionStatus['doing'] | 'subscription';
+};
+
+/** What `Operations.kill` has ended. */
+export type Killed = Interruption | 'subscription';
+
+/** For each kind of subscription: how many are open, and how many lines were sent. */
+export type SubscriptionCounts = {
+  readonly [kind in 'changes' | 'live']: { readonly open: number; readonly lines: number };
+};
 
 /** What a server has done since its start. Two of these give the load between them. */
 export type Load = {

@@ -163,6 +163,12 @@ export const settings = {
     doc: 'Largest number of clients that have a database open at the same time',
     note: 'The server accepts 64 connections more, for other servers and for operators. When there are too many, it closes connections on which no request has arrived. Each connection needs a file descriptor: see LimitNOFILE.',
   }),
+  maxSubscriptions: setting({
+    kind: integer('N', 0, 1_000_000),
+    fallback: 10_000,
+    group: 'limits',
+    doc: 'Largest number of open feeds and live queries',
+  }),
   maxHandshakes: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 64,

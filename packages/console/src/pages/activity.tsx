@@ -8,6 +8,25 @@ import { clock, counted, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { runSql, textOf } from '../sql.ts';
 
+/** What an operator is asked before the work of a client is ended. */
+const questions = {
+  statement: {
+    title: 'End this statement?',
+    text: 'It fails with "interrupted". The connection of the client stays open.',
+    action: 'End it',
+  },
+  transaction: {
+    title: 'Roll back this transaction?',
+    text: 'The client hears of it with its next request.',
+    action: 'Roll back',
+  },
+  subscription: {
+    title: 'End this subscription?',
+    text: 'The client is told that an operator has ended it.',
+    action: 'End it',
+  },
+} as const;
+
 /** What the clients do now, and which statements were slow. */
 export function Activity({ viewer }: PageProps) {
   return (
@@ -23,7 +42,7 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
   const [ending, setEnding] = useState<Session>();
   const [showsAll, setShowsAll] = useState(false);
   const busy = value
-    .filter(({ doing }) => doing !== 'nothing')
+    .filter(({ doing }) => doing === 'statement' || doing === 'transaction')
     .sort((a, b) => (b.forMs ?? 0) - (a.forMs ?? 0));
   const idle = value.length - busy.length;
   return (
@@ -66,15 +85,7 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
       )}
       {ending && (
         <Confirm
-          title={
-            ending.doing === 'statement' ? 'End this statement?' : 'Roll back this transaction?'
-          }
-          text={
-            ending.doing === 'statement'
-              ? 'It fails with "interrupted". The connection of the client stays open.'
-              : 'The client hears of it with its next request.'
-          }
-          action={ending.doing === 'statement' ? 'End it' : 'Roll back'}
+          {...questions[ending.doing === 'nothing' ? 'statement' : ending.doing]}
           run={() => end(ending)}
           close={() => {
             setEnding(undefined);
@@ -96,6 +107,7 @@ async function end({ id }: Session): Promise<void> {
 
 function Doing({ session: { doing, sql } }: { session: Session }) {
   if (doing === 'transaction') return <em>a transaction is open</em>;
+  if (doing === 'subscription' && sql === undefined) return <em>the feed of changes</em>;
   return sql === undefined ? <>–</> : <code class="text">{sql}</code>;
 }
 

@@ -1,0 +1,116 @@
+import type { ServerResponse } from 'node:http';
+import type { Subscriptions } from '../../../live/subscriptions.ts';
+import { giveWay } from '../../../runtime/slices/time-slice.ts';
+import type { Exchange } from '../exchange.ts';
+import { HeldMemory } from '../held-memory.ts';
+import type { HttpError } from '../http-error.ts';
+import { untilRead } from '../until-read.ts';
+
+/** A longer line leaves in pieces, as fast as the client reads. TLS would copy all of it for each client. */
+const PIECE_BYTES = 64 * 1024;
+/** The work of a write to a socket, beside that for its bytes. */
+const WRITE_WORK = 2048;
+
+/** The long lines that are on their way, and who sends them. A line counts once, however many clients get it. */
+const longLines = new WeakMap<Buffer, { memory: HeldMemory; responses: Set<ServerResponse> }>();
+
+/** Writes JSON values as lines, or as server-sent events when the client has asked for those. */
+export class LineWriter {
+  /** Since when the client has read nothing, although there is something. Undefined: it keeps up. */
+  stalledSince: number | undefined;
+  readonly #response: ServerResponse;
+  readonly #shared: Subscriptions['shared'];
+  readonly #sendsEvents: boolean;
+  #isInsideLine = false;
+
+  constructor({ request, response }: Exchange, shared: Subscriptions['shared']) {
+    this.#response = response;
+    this.#shared = shared;
+    this.#sendsEvents = /text\/event-stream(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(
+      request.headers.accept ?? '',
+    );
+  }
+
+  /** Resolves when there is room for the next line. @throws HttpError when the memory for clients is used up */
+  async line(json: string | Buffer, id: string | undefined, ended: AbortSignal): Promise<void> {
+    const field = id === undefined ? '' : `id: ${id}\n`;
+    const [opening, closing] = this.#sendsEvents ? [`${field}data: `, '\n\n'] : ['', '\n'];
+    if (json.length <= PIECE_BYTES) return this.#write(`${opening}${json}${closing}`, ended);
+    const bytes = typeof json === 'string' ? Buffer.from(json) : json;
+    const release = this.#hold(bytes);
+    try {
+      this.#isInsideLine = true;
+      await this.#write(opening, ended);
+      for (let start = 0; start < bytes.length; start += PIECE_BYTES) {
+        await this.#write(bytes.subarray(start, start + PIECE_BYTES), ended);
+      }
+      this.#isInsideLine = false;
+      await this.#write(closing, ended);
+    } finally {
+      release();
+    }
+  }
+
+  /** Writes what readers skip: an empty line, or a comment. */
+  heartbeat(): void {
+    if (this.#isInsideLine || this.stalledSince !== undefined) return;
+    if (this.#response.headersSent) this.#response.write(this.#sendsEvents ? ':\n\n' : '\n');
+  }
+
+  /** Ends an answer that has begun, with the error as its last line. A client that is behind only loses its connection. */
+  end(error: HttpError | undefined): void {
+    const response = this.#response;
+    if (this.#isInsideLine || this.stalledSince !== undefined) {
+      response.destroy();
+    } else if (error === undefined) {
+      response.end();
+    } else {
+      const json = JSON.stringify({ error: { code: error.code, message: error.message } });
+      response.end(this.#sendsEvents ? `event: error\ndata: ${json}\n\n` : `${json}\n`);
+    }
+  }
+
+  /** Sends the head of the answer, if it has not left. */
+  begin(): void {
+    if (this.#response.headersSent) return;
+    this.#response.writeHead(200, {
+      'content-type': this.#sendsEvents ? 'text/event-stream' : 'application/x-ndjson',
+      // Otherwise nginx keeps the lines until its buffer is full.
+      'x-accel-buffering': 'no',
+    });
+  }
+
+  async #write(piece: string | Buffer, ended: AbortSignal): Promise<void> {
+    ended.throwIfAborted();
+    this.begin();
+    if (!this.#response.write(piece)) {
+      this.stalledSince = this.#shared.clock.now();
+      await untilRead(this.#response, ended);
+      this.stalledSince = undefined;
+    }
+    await giveWay(WRITE_WORK + piece.length);
+  }
+
+  /** Counts a line against the memory for clients, until the result is called. */
+  #hold(line: Buffer): () => void {
+    const held = longLines.get(line) ?? {
+      memory: new HeldMemory(this.#shared.clientMemory),
+      responses: new Set<ServerResponse>(),
+    };
+    const { memory, responses } = held;
+    if (responses.size === 0) {
+      memory.take(line.length);
+      memory.onEviction = () => {
+        for (const response of responses) response.destroy();
+      };
+      longLines.set(line, held);
+    }
+    responses.add(this.#response);
+    return () => {
+      responses.delete(this.#response);
+      if (responses.size > 0) return;
+      memory.free();
+      longLines.delete(line);
+    };
+  }
+}

@@ -1,0 +1,177 @@
+import type { ServerResponse } from 'node:http';
+import { DqliteError } from '../../../base/errors.ts';
+import type { Identity } from '../../../gateway/ports/access.ts';
+import type { Subscription, SubscriptionKind, Subscriptions } from '../../../live/subscriptions.ts';
+import { nameOfText } from '../../../protocol/kinds.ts';
+import type { Exchange } from '../exchange.ts';
+import { memoryUsedUp } from '../held-memory.ts';
+import { HttpError } from '../http-error.ts';
+import { failureOf } from '../plain/failure.ts';
+import { LineWriter } from './line-writer.ts';
+
+/** What a client subscribes to. */
+export interface Subject {
+  readonly kind: SubscriptionKind;
+  readonly database: string;
+  /** Of a live query. */
+  readonly sql?: string;
+}
+
+/** The answer to a subscription. */
+export interface Stream {
+  /** Aborted at the end: the client has left or has lost its rights, an operator has ended it, or the server stops. */
+  readonly signal: AbortSignal;
+  /**
+   * Sends one JSON value, which has no line feed. Resolves when there is room for the next one, and rejects after the end.
+   * @param id of the server-sent event: a browser that connects again sends the last one as `Last-Event-ID`
+   */
+  send(json: string | Buffer, id?: string): Promise<void>;
+  /** Shows the client and proxies that the connection lives, with something that readers skip. */
+  heartbeat(): void;
+}
+
+/** How often the rights of a client are checked while nothing is sent to it. */
+const CHECK_MS = 1000;
+
+const subscribed = new WeakSet<ServerResponse>();
+
+/** Such an answer ends by itself with the rights of its client, and tells the reason. */
+export function isSubscription(response: ServerResponse): boolean {
+  return subscribed.has(response);
+}
+
+/**
+ * Answers with the lines that `produce` sends, for as long as the client may read the database. An error before the first line is an
+ * ordinary answer with its status. A later one is the last line: `{"error":{"code":…,"message":…}}`.
+ * @param produce has to end when `Stream.signal` is aborted
+ * @throws HttpError
+ */
+export async function subscribe(
+  exchange: Exchange,
+  subscriptions: Subscriptions,
+  subject: Subject,
+  produce: (stream: Stream) => Promise<void>,
+): Promise<void> {
+  const { memory, response } = exchange;
+  const stream = new HttpSubscription(exchange, subscriptions, subject);
+  const timer = setInterval(() => stream.check(), CHECK_MS).unref();
+  const leave = (): void => stream.end(undefined);
+  subscribed.add(response);
+  response.once('close', leave);
+  memory.onEviction = () => stream.end(memoryUsedUp());
+  try {
+    if (response.destroyed) return;
+    stream.open();
+    await produce(stream);
+    stream.end(undefined);
+  } catch (error) {
+    if (!stream.signal.aborted) stream.end(failureOf(error));
+  } finally {
+    clearInterval(timer);
+    response.off('close', leave);
+    subscriptions.remove(stream);
+  }
+  if (response.headersSent) return;
+  if (stream.signal.reason instanceof HttpError) throw stream.signal.reason;
+  response.end();
+}
+
+class HttpSubscription implements Stream, Subscription {
+  readonly kind: SubscriptionKind;
+  readonly database: string;
+  readonly sql: string | undefined;
+  readonly client: string;
+  readonly user: string;
+  readonly signal: AbortSignal;
+  readonly #exchange: Exchange;
+  readonly #subscriptions: Subscriptions;
+  readonly #writer: LineWriter;
+  readonly #ending = new AbortController();
+  /** Of the database, as rights spell it. */
+  readonly #name: string;
+
+  constructor(exchange: Exchange, subscriptions: Subscriptions, subject: Subject) {
+    this.kind = subject.kind;
+    this.database = subject.database;
+    this.sql = subject.sql;
+    this.client = exchange.sender?.address ?? 'HTTP';
+    this.user = exchange.identity.name;
+    this.signal = this.#ending.signal;
+    this.#exchange = exchange;
+    this.#subscriptions = subscriptions;
+    this.#writer = new LineWriter(exchange, subscriptions.shared);
+    this.#name = nameOfText(subject.database);
+  }
+
+  get waitsForClient(): boolean {
+    return this.#writer.stalledSince !== undefined;
+  }
+
+  /** @throws HttpError when the client may not read the database, or the server takes no more subscriptions */
+  open(): void {
+    this.#checkRights();
+    this.signal.throwIfAborted();
+    const refusal = this.#subscriptions.add(this);
+    if (refusal === 'stopping') throw stopping();
+    if (refusal === undefined) return;
+    const message = `this server has ${this.#subscriptions.limit} subscriptions: use another one, or see --max-subscriptions`;
+    throw new HttpError(503, 'TOO_MANY_SUBSCRIPTIONS', message);
+  }
+
+  async send(json: string | Buffer, id?: string): Promise<void> {
+    this.#checkRights();
+    if (this.#exchange.request.method === 'HEAD' && !this.signal.aborted) {
+      this.#writer.begin();
+      this.end(undefined);
+    }
+    this.signal.throwIfAborted();
+    this.#subscriptions.counts[this.kind].lines++;
+    await this.#writer.line(json, id, this.signal);
+  }
+
+  heartbeat(): void {
+    if (!this.signal.aborted) this.#writer.heartbeat();
+  }
+
+  /** Ends the subscription of a client that has lost its rights, or has read nothing for --query-stall-timeout. */
+  check(): void {
+    this.#checkRights();
+    const { clock, limits } = this.#subscriptions.shared;
+    const stalledMs = clock.now() - (this.#writer.stalledSince ?? Number.POSITIVE_INFINITY);
+    if (limits.maxStalledQueryMs > 0 && stalledMs > limits.maxStalledQueryMs) this.end(undefined);
+  }
+
+  stop(reason: 'killed' | 'stopping'): void {
+    const killed = new HttpError(400, 'KILLED', 'an operator has ended this subscription');
+    this.end(reason === 'killed' ? killed : stopping());
+  }
+
+  end(error: HttpError | undefined): void {
+    if (this.signal.aborted) return;
+    this.#subscriptions.remove(this);
+    if (this.#exchange.response.headersSent) this.#writer.end(error);
+    this.#ending.abort(error);
+  }
+
+  #checkRights(): void {
+    const { identity } = this.#exchange;
+    const { name, proof, rights } = identity;
+    if (rights === undefined || rights.rightTo(this.#name) !== undefined) return;
+    if (this.signal.aborted) return;
+    const error = refusalOf(identity, this.database);
+    const details = { reason: error.message };
+    const { client } = this;
+    this.#subscriptions.shared.onAudit?.({ event: 'refused', name, proof, client, details });
+    this.end(error);
+  }
+}
+
+function refusalOf({ name, proof, rights }: Identity, database: string): HttpError {
+  if (rights?.known === true) return failureOf(DqliteError.refusal('mayNotOpen', name, database));
+  const { message } = DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
+  return new HttpError(401, 'LOGIN_NEEDED', message);
+}
+
+function stopping(): HttpError {
+  return new HttpError(503, 'STOPPING', 'this server stops: subscribe on another one');
+}
