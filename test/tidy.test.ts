@@ -54,7 +54,7 @@ const imports = {
   'cluster/raft-thread':
     'protocol raft native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
   'cluster/members':
-    'protocol raft storage gateway/ports client admin operations/settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
+    'protocol raft storage replica gateway/ports client admin operations/settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
   console: 'formats operations/observe',
   embedded: 'native client',
   'operations/metrics': 'gateway/ports runtime/process cluster/consensus operations/observe',

@@ -1,6 +1,6 @@
 import { DqliteError } from '../base/errors.ts';
 import { noTrace, type Trace } from '../base/trace.ts';
-import type { StateMachineListener } from '../replica/state-machine-dependencies.ts';
+import type { LeadershipListener } from '../replica/leadership.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { Identity } from './ports/access.ts';
 import type { Output } from './ports/output.ts';
@@ -23,7 +23,7 @@ export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' |
 }
 
 /** All client sessions of this server. */
-export class Gateway implements StateMachineListener {
+export class Gateway implements LeadershipListener {
   readonly shared: Shared;
   readonly #sessions = new Set<Session>();
   /** By the number of the connection. */

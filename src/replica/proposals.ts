@@ -13,7 +13,7 @@ import type { Replica } from './replica.ts';
 export interface ProposalsDependencies {
   /** False while this server must not propose anything: parts wait. */
   readonly mayPropose: () => boolean;
-  readonly propose: (command: Buffer | UnencodedPart, replica: Replica) => Ticket;
+  readonly propose: (command: Buffer | UnencodedPart) => Ticket;
   readonly clock: Clock;
   readonly commitDelay: CommitDelayLimits | undefined;
   /** Its `beforeBatch` says when small transactions leave. */
@@ -205,7 +205,7 @@ export class Proposals {
       this.#sentSinceQuiet++;
       this.#sentSinceSmall++;
     } else this.#sentSinceSmall = 0;
-    const ticket = this.#deps.propose(outgoing.next(this.#allocate), outgoing.replica);
+    const ticket = this.#deps.propose(outgoing.next(this.#allocate));
     this.#proposed.push({ ticket, of: outgoing });
     if (outgoing.parts === 1) {
       for (const by of outgoing.sessions) this.#deps.onProposed(ticket, by);

@@ -1,76 +1,105 @@
 import { WireError } from '../base/errors.ts';
+import type { Index } from '../base/ids.ts';
 import { counted, type TraceLine } from '../base/trace.ts';
-import { decodeCommand } from '../protocol/commands.ts';
+import { type CommandOf, decodeCommand } from '../protocol/commands.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { decodePartHead, type PagesInLog } from '../protocol/part-in-log.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Applied } from '../raft/events.ts';
+import type { Entry } from '../raft/types.ts';
 import type { MergedChanges } from '../vfs/versions/merged-changes.ts';
+import type { Catalog } from './catalog.ts';
+import type { CommitStream } from './commit-stream.ts';
 import type { Replica } from './replica.ts';
+
+/** Called when the entry `index` has given a database a new committed version. @param timeMs the time in the entry, or 0 */
+export type Completed = (replica: Replica, index: Index, timeMs: number) => void;
 
 /** The dependencies of `RemoteEntries`. */
 export interface RemoteEntriesDependencies {
-  /** The database with this name. Creates it if there is none. @param replicated the entry is a whole transaction */
-  readonly open: (name: string, replicated: boolean) => Replica;
+  readonly catalog: Pick<Catalog, 'obtain'>;
+  readonly commits: Pick<CommitStream, 'needsEachEntry'>;
+  readonly onCompleted: Completed;
   readonly trace: TraceLine | undefined;
+}
+
+/** Transactions that will become one version, with the index and the time of the last one. */
+interface Gathered {
+  readonly replica: Replica;
+  readonly changes: MergedChanges;
+  index: Index;
+  timeMs: number;
 }
 
 /**
  * Applies entries that this server has not proposed: those of other leaders, and at a start all of them. Transactions of one database that follow
- * each other become one version, because nobody can see those between them. Call `finish` before anybody looks.
+ * each other become one version, unless a subscriber of the commits needs each. Call `finish` before anybody looks.
  */
 export class RemoteEntries {
   readonly #deps: RemoteEntriesDependencies;
   /** Where the last part of a transaction has gone. */
   #arriving: Replica | undefined;
-  #gathered: { readonly replica: Replica; readonly changes: MergedChanges } | undefined;
+  #gathered: Gathered | undefined;
 
   constructor(deps: RemoteEntriesDependencies) {
     this.#deps = deps;
   }
 
-  /**
-   * Returns the database that has changed. Undefined: none has.
-   * @throws WireError when the entry cannot be applied
-   */
-  take({ entry, pages: inLog }: Applied): Replica | undefined {
-    if (inLog !== undefined) return this.#leave(entry.data, inLog);
-    const command = decodeCommand(entry.data);
-    // C servers also write the commands open, undo and checkpoint. They have no effect here.
-    if (command.kind !== 'frames' && command.kind !== 'part') return undefined;
-    const { name, pages } = command;
-    const isWhole = command.kind === 'frames';
-    if (isWhole && !command.commit) throw new WireError('part of a transaction');
-    const replica = this.#deps.open(name, isWhole);
-    if (isWhole) replica.database.store.repeatedLog.add(entry.data.length);
-    if (isWhole && this.#gathered?.replica === replica && this.#gathered.changes.add(pages)) {
-      // The pages go into the database with the others.
-    } else {
-      this.finish();
-      const changes = isWhole ? replica.mergedChanges(pages) : undefined;
-      if (changes !== undefined) this.#gathered = { replica, changes };
-      else if (isWhole) replica.applyRemote(pages);
-      else replica.applyPart(command, pages);
-      this.#arriving = isWhole ? undefined : replica;
+  /** @throws WireError when the entry cannot be applied */
+  take({ entry, pages: inLog }: Applied): void {
+    if (inLog !== undefined) {
+      this.#leave(entry, inLog);
+      return;
     }
+    const command = decodeCommand(entry.data);
+    if (command.kind === 'frames') this.#takeWhole(command, entry);
+    else if (command.kind === 'part') this.#takePart(command, entry);
+    // C servers also write the commands open, undo and checkpoint. They have no effect here.
+    else return;
+    const { name, pages } = command;
     this.#deps.trace?.(
       `${textOfName(name)}: took entry ${describePlace(entry)}, ${counted(pages.length, 'page')}`,
     );
-    if (!isWhole && !command.last) return undefined;
-    replica.lastWriteMs = Number(command.time) || replica.lastWriteMs;
-    return replica;
+  }
+
+  #takeWhole({ commit, name, pages, time }: CommandOf<'frames'>, { data, index }: Entry): void {
+    if (!commit) throw new WireError('part of a transaction');
+    const { catalog, commits, onCompleted } = this.#deps;
+    const replica = catalog.obtain(name, true);
+    const timeMs = Number(time);
+    replica.database.store.repeatedLog.add(data.length);
+    const gathered = this.#gathered;
+    if (gathered?.replica === replica && gathered.changes.add(pages)) {
+      gathered.index = index;
+      gathered.timeMs = timeMs;
+      return;
+    }
+    this.finish();
+    this.#arriving = undefined;
+    const changes = commits.needsEachEntry(name) ? undefined : replica.mergedChanges(pages);
+    if (changes !== undefined) {
+      this.#gathered = { replica, changes, index, timeMs };
+      return;
+    }
+    replica.applyRemote(pages);
+    onCompleted(replica, index, timeMs);
+  }
+
+  #takePart(part: CommandOf<'part'>, { index }: Entry): void {
+    this.finish();
+    const replica = this.#deps.catalog.obtain(part.name, false);
+    replica.applyPart(part, part.pages);
+    this.#arriving = replica;
+    if (part.last) this.#deps.onCompleted(replica, index, Number(part.time));
   }
 
   /** Takes a part of a transaction without its pages, which stay in the log. */
-  #leave(head: Buffer, pages: PagesInLog): Replica | undefined {
-    const part = decodePartHead(head);
-    const { last, name, numbers, timeMs } = part;
+  #leave({ data, index }: Entry, pages: PagesInLog): void {
+    const part = decodePartHead(data);
     this.finish();
-    const replica = this.#deps.open(name, false);
-    replica.applyPart(part, { numbers, pages });
-    if (!last) return undefined;
-    replica.lastWriteMs = timeMs || replica.lastWriteMs;
-    return replica;
+    const replica = this.#deps.catalog.obtain(part.name, false);
+    replica.applyPart(part, { numbers: part.numbers, pages });
+    if (part.last) this.#deps.onCompleted(replica, index, part.timeMs);
   }
 
   /** See `StateMachine.untilCapacity`. */
@@ -83,7 +112,8 @@ export class RemoteEntries {
     const gathered = this.#gathered;
     this.#gathered = undefined;
     if (gathered === undefined) return;
-    const { changes, replica } = gathered;
+    const { changes, index, replica, timeMs } = gathered;
     replica.applyRemote(changes.pages, changes.pageCount);
+    this.#deps.onCompleted(replica, index, timeMs);
   }
 }

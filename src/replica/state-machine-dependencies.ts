@@ -3,18 +3,6 @@ import type { CommitDelayLimits } from './commit-delay.ts';
 import type { FilingDependencies } from './page-filing.ts';
 import type { SpeculationLimits } from './replica.ts';
 
-/** The events of the state machine, for the gateway. */
-export interface StateMachineListener {
-  /** This server leads and has applied all entries of earlier leaders: it may execute SQL. */
-  leadershipReady(): void;
-  /** The speculative transactions are dropped, and their waiters have failed. */
-  leadershipLost(): void;
-  /** This server cannot answer reads as a follower any more: its databases are replaced, or it applies no more entries. */
-  followingEnded(): void;
-  /** Raft has reported a transition. Called after the others. */
-  transition(): void;
-}
-
 export interface StateMachineDependencies extends FilingDependencies {
   readonly limits: StateMachineLimits;
   /**

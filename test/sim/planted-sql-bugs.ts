@@ -90,13 +90,13 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     within: 150,
   },
   'a server executes SQL before its snapshot is restored': {
-    file: 'src/replica/state-machine.ts',
-    patches: [{ find: '    if (this.#held !== undefined) return undefined;\n', replace: '' }],
+    file: 'src/replica/leadership.ts',
+    patches: [{ find: '    if (this.#restoring) return undefined;\n', replace: '' }],
     why: 'a new leader that is still restoring answers from half a database',
     step: 10,
   },
   'a snapshot is restored while the previous one is still being restored': {
-    file: 'src/replica/state-machine.ts',
+    file: 'src/replica/restorer.ts',
     patches: [
       {
         find: 'this.#restored.then(() => this.#restoreNow(snapshot, held))',
@@ -139,14 +139,16 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     within: 60,
   },
   'a server keeps the parts of a transaction whose leader is lost': {
-    file: 'src/replica/state-machine.ts',
-    patches: [{ find: 'if (entry.term !== this.#appliedTerm) this.#dropParts();', replace: '' }],
+    file: 'src/replica/applier.ts',
+    patches: [
+      { find: 'if (entry.term !== this.#term) this.#deps.catalog.dropParts();', replace: '' },
+    ],
     why: 'the next large transaction begins with pages of the lost one',
     step: 10,
     within: 150,
   },
   'a former leader forgets the parts that are committed': {
-    file: 'src/replica/state-machine.ts',
+    file: 'src/replica/own-entries.ts',
     patches: [{ find: 'begun.get(replica) ?? 0', replace: '0 * (begun.get(replica) ?? 0)' }],
     why: 'the next leader commits the rest, and this server has only half of the transaction',
     step: 10,

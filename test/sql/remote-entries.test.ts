@@ -79,7 +79,7 @@ t.test('entries that come together leave the same databases as one by one', (t) 
     const leader = new Leader(random);
     const [single, together] = [newMachine(), newMachine()];
     const indexes: Index[] = [];
-    together.onApplied = (index) => indexes.push(index);
+    together.commits.subscribe({ reached: (index) => indexes.push(index) });
     for (let batch = 0; batch < 12; batch++) {
       const entries = Array.from({ length: random.int(1, 60) }, () => leader.next()).flat();
       for (const entry of entries) single.apply([entry]);
@@ -106,5 +106,35 @@ t.test('a page that changes in many transactions is copied once', (t) => {
   const database = machine.replicas.get('a')?.database;
   t.equal(database?.committedVersion, 1);
   t.equal(database?.page(1, database.committed)?.[100], 199);
+  t.end();
+});
+
+t.test('subscribers hear commits in order, and each entry of a database if one needs it', (t) => {
+  const leader = new Leader(seededRandom(1));
+  const entries = Array.from({ length: 200 }, () => leader.next()).flat();
+  const heardBy = (machine: SqlStateMachine, each: string) => {
+    const heard: { name: string; index: number; pages: number }[] = [];
+    machine.commits.subscribe({ needsEachEntry: (name) => name === each });
+    machine.commits.subscribe({
+      committed: ({ database, index, version }) =>
+        heard.push({ name: database.name, index, pages: version.pageCount }),
+    });
+    return heard;
+  };
+  const [single, merging, exact] = [newMachine(), newMachine(), newMachine()];
+  const [all, merged, each] = [heardBy(single, ''), heardBy(merging, ''), heardBy(exact, 'a')];
+  exact.commits.subscribe({ committed: () => t.fail('heard after the end') })();
+  for (const entry of entries) single.apply([entry]);
+  merging.apply(entries);
+  exact.apply(entries);
+  const ofA = ({ name }: { name: string }) => name === 'a';
+  t.same(each.filter(ofA), all.filter(ofA));
+  t.ok(merged.length < all.length);
+  const indexes = new Set(merged.map(({ index }) => index));
+  t.same(
+    merged,
+    all.filter(({ index }) => indexes.has(index)),
+    'a merged commit has the index of its last entry',
+  );
   t.end();
 });

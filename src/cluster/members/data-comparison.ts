@@ -4,6 +4,7 @@ import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../operations/settings/config.ts';
 import type { Report } from '../../protocol/report.ts';
+import type { Commits } from '../../replica/commit-stream.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { DataDirectory } from '../../storage/directory/directory.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
@@ -25,6 +26,7 @@ export interface DataComparisonDependencies {
       string,
       { readonly replicated: boolean; readonly database: FingerprintSource }
     >;
+    readonly commits: Commits;
     stop(reason: string): void;
   };
   /** The databases of this server are wrong: it serves them no more. */
@@ -62,11 +64,7 @@ export class DataComparison {
           .map(({ database }) => database),
       onTaken: (fingerprint) => this.#check.compare(fingerprint),
     });
-  }
-
-  /** Call this after each entry that was applied. */
-  applied(index: number): void {
-    this.#fingerprints.applied(index);
+    machine.commits.subscribe({ reached: (index) => this.#fingerprints.applied(index) });
   }
 
   /** Adds the newest fingerprint to what this server tells the others. */

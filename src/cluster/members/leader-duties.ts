@@ -1,6 +1,6 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { describeServer, reportOf } from '../../admin/cluster.ts';
-import type { Index, ServerId } from '../../base/ids.ts';
+import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import { type Config, electionTimeoutMs } from '../../operations/settings/config.ts';
 import type { Server } from '../../protocol/log.ts';
@@ -32,7 +32,6 @@ export interface LeaderDutiesDependencies {
   /** The databases. */
   readonly machine: DataComparisonDependencies['machine'] & {
     readonly stopped: string | undefined;
-    onApplied: ((index: Index) => void) | undefined;
   };
   /** Is told whether all members know transactions in parts. */
   readonly store: { takesParts: boolean };
@@ -108,7 +107,6 @@ export class LeaderDuties {
       clock: nodeClock,
       logger,
     });
-    machine.onApplied = (index) => this.comparison.applied(index);
     raft.onRescued = () => this.scrub.hurry();
     this.#followers = new FollowerWatch({ ...common, status: raftStatus });
   }

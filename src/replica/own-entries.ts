@@ -1,0 +1,104 @@
+import { assert } from '../base/assert.ts';
+import { counted } from '../base/trace.ts';
+import { addTime } from '../protocol/commands.ts';
+import type { UnencodedPart } from '../protocol/unencoded-part.ts';
+import { describePlace } from '../raft/describe.ts';
+import type { Ticket } from '../raft/events.ts';
+import type { Proposer } from '../raft/ports.ts';
+import type { Entry } from '../raft/types.ts';
+import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
+import type { Catalog } from './catalog.ts';
+import type { Leadership } from './leadership.ts';
+import { Outgoing } from './outgoing.ts';
+import { Proposals } from './proposals.ts';
+import type { Completed } from './remote-entries.ts';
+import type { StateMachineDependencies } from './state-machine-dependencies.ts';
+
+/** The dependencies of `OwnEntries`. */
+export interface OwnEntriesDependencies
+  extends Pick<StateMachineDependencies, 'clock' | 'limits' | 'store' | 'trace' | 'wallClockMs'> {
+  readonly catalog: Catalog;
+  readonly leadership: Pick<Leadership, 'latest' | 'leadingTerm'>;
+  readonly onCompleted: Completed;
+}
+
+/**
+ * The transactions of this server's clients, from their proposal to their commit. They were executed before they were proposed: to apply
+ * such an entry, a version is marked as committed.
+ */
+export class OwnEntries {
+  readonly proposals: Proposals;
+  readonly #deps: OwnEntriesDependencies;
+  /** The time in each proposal that is not committed yet, the oldest first. Raft returns own entries without their data. */
+  #timesMs: number[] = [];
+  #proposer: Proposer | undefined;
+
+  constructor(deps: OwnEntriesDependencies) {
+    this.#deps = deps;
+    const { leadership } = deps;
+    this.proposals = new Proposals({
+      clock: deps.clock,
+      commitDelay: deps.limits.commitDelay,
+      mayPropose: () => {
+        const { latest, leadingTerm } = leadership;
+        return leadingTerm !== undefined && !latest?.transferring && !latest?.refusesWrites;
+      },
+      propose: (command) => this.#propose(command),
+      proposer: () => this.#proposer,
+      onProposed: (ticket, by) => deps.trace?.(`${by}: leaves as proposal ${ticket}`),
+    });
+  }
+
+  proposeTo(proposer: Proposer): void {
+    this.#proposer = proposer;
+  }
+
+  /** See `SqlStateMachine.submit`. */
+  submit(transaction: SpeculativeTransaction, by?: string, encoded?: Uint8Array): void {
+    const { catalog, leadership, trace } = this.#deps;
+    assert(leadership.leadingTerm !== undefined, 'only a leader has transactions');
+    assert(!leadership.latest?.transferring, 'nothing is proposed while leadership is handed over');
+    const { database } = transaction;
+    const replica = catalog.replicas.get(database.name);
+    assert(replica?.database === database, 'the database was not replaced');
+    replica.captured(transaction);
+    trace?.(`${by}: changed ${counted(transaction.changedPages, 'page')}`);
+    this.proposals.add(new Outgoing(replica, transaction, by, encoded));
+  }
+
+  #propose(command: Buffer | UnencodedPart): Ticket {
+    const proposer = this.#proposer;
+    const term = this.#deps.leadership.leadingTerm;
+    assert(proposer !== undefined && term !== undefined, 'only a leader proposes');
+    const timeMs = this.#deps.wallClockMs?.() ?? 0;
+    this.#timesMs.push(timeMs);
+    if (!(command instanceof Uint8Array)) return proposer.propose(term, { ...command, timeMs });
+    addTime(command, timeMs);
+    return proposer.propose(term, command);
+  }
+
+  /** Raft has committed the oldest proposal. */
+  take(ticket: Ticket, entry: Entry): void {
+    const complete = this.proposals.committed(ticket);
+    const timeMs = this.#timesMs.shift() ?? 0;
+    // Other parts of the transaction have to follow.
+    if (complete === undefined) return;
+    for (const by of complete.sessions) {
+      complete.replica.commitOldest();
+      this.#deps.trace?.(`${by}: committed as entry ${describePlace(entry)}`);
+    }
+    this.#deps.onCompleted(complete.replica, entry.index, timeMs);
+  }
+
+  /** Leadership is lost: drops the speculative transactions, and fails their waiters. */
+  drop(): void {
+    const { catalog, store } = this.#deps;
+    const begun = this.proposals.clear();
+    this.#timesMs = [];
+    // Drop the speculative transactions of all databases before any waiter fails: a waiter may start another request at once.
+    for (const replica of catalog.replicas.values()) {
+      replica.dropSpeculative(begun.get(replica) ?? 0, store.limits.entryPages);
+    }
+    for (const replica of catalog.replicas.values()) replica.failWaiters();
+  }
+}

@@ -1,0 +1,78 @@
+import type { EntryName } from '../protocol/log.ts';
+import type { Applied } from '../raft/events.ts';
+import type { Snapshot } from '../raft/types.ts';
+import type { Database } from '../vfs/versions/database.ts';
+import type { Catalog } from './catalog.ts';
+import type { Leadership } from './leadership.ts';
+import type { PageFiling } from './page-filing.ts';
+
+/** The dependencies of `Restorer`. */
+export interface RestorerDependencies {
+  readonly catalog: Catalog;
+  readonly filing: Pick<PageFiling, 'restore'>;
+  readonly leadership: Pick<Leadership, 'latest' | 'restoreBegins' | 'restoreEnds'>;
+  /** Applies entries that have waited. */
+  readonly apply: (entries: readonly Applied[]) => void;
+  /** Called when the databases are those of the snapshot that ends with `entry`. */
+  readonly onRestored: (entry: EntryName, databases: ReadonlySet<Database>) => void;
+  /** Called when a snapshot cannot be read that the log cannot do without. */
+  readonly onBadSnapshot: (reason: string) => void;
+}
+
+/** Replaces the databases by snapshots, one at a time, and keeps the entries that come meanwhile. */
+export class Restorer {
+  readonly #deps: RestorerDependencies;
+  /** The entries that have arrived while a snapshot is being restored. A newer snapshot begins a new list. */
+  #held: (readonly Applied[])[] | undefined;
+  /** Settles when the last snapshot is restored, or has failed. */
+  #restored: Promise<void> = Promise.resolve();
+
+  constructor(deps: RestorerDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Keeps the entries until the snapshot is restored. Returns false if none is being restored. */
+  hold(entries: readonly Applied[]): boolean {
+    this.#held?.push(entries);
+    return this.#held !== undefined;
+  }
+
+  async restore(snapshot: Snapshot): Promise<void> {
+    const { apply, leadership } = this.#deps;
+    // Drop the entries that wait for an older snapshot: this snapshot includes them.
+    const held: (readonly Applied[])[] = [];
+    this.#held = held;
+    leadership.restoreBegins();
+    const restored = this.#restored.then(() => this.#restoreNow(snapshot, held));
+    this.#restored = restored.catch(() => {});
+    try {
+      await restored;
+    } finally {
+      if (this.#held === held) {
+        this.#held = undefined;
+        leadership.restoreEnds(() => {
+          for (const entries of held) apply(entries);
+        });
+      }
+    }
+  }
+
+  /** Restores a snapshot, unless a newer one has arrived: then `#held` is another list than `held`. */
+  async #restoreNow({ data, meta }: Snapshot, held: readonly unknown[]): Promise<void> {
+    if (this.#held !== held) return;
+    const { catalog, filing, leadership, onBadSnapshot, onRestored } = this.#deps;
+    catalog.dropParts();
+    try {
+      const restored = await filing.restore(data, (name) => catalog.obtain(name, true).database);
+      catalog.replaceBy(restored, meta.index);
+      onRestored(meta, restored);
+    } catch (error) {
+      // A newer snapshot has arrived. Its file may have replaced that of this one: the error does not matter.
+      if (this.#held !== held) return;
+      // At a start Raft may find another snapshot. Later it has replaced the log by this one, and entries cannot do without it.
+      if (leadership.latest)
+        onBadSnapshot(`snapshot of entry ${meta.index} cannot be read: ${error}`);
+      throw error;
+    }
+  }
+}
