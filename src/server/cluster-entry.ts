@@ -1,34 +1,23 @@
-import type { Dial } from '../../packages/client/src/socket.ts';
 import { reportOf } from '../admin/cluster.ts';
-import type { Logger } from '../base/logger.ts';
-import { ClusterSearch } from '../cluster/forming/cluster-search.ts';
+import {
+  ClusterSearch,
+  type ClusterSearchDependencies,
+} from '../cluster/forming/cluster-search.ts';
 import { joinCluster } from '../cluster/members/join.ts';
 import type { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
-import type { Config } from '../operations/settings/config.ts';
 import type { Founding, Report } from '../protocol/report.ts';
-import type { Identity } from '../storage/directory/app-files.ts';
-import type { DataDirectory } from '../storage/directory/directory.ts';
 import { asideFolders } from '../storage/directory/set-aside.ts';
-import type { Disk } from '../storage/disk/disk.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+import type { Replication } from './replication.ts';
+import type { Resources } from './resources.ts';
 
 /** How long the other servers may take to tell the name of their cluster. */
 const NAME_TIMEOUT_MS = 2000;
 
-/** The dependencies of `ClusterEntry`. */
-export interface ClusterEntryDependencies {
-  readonly config: Config;
-  readonly version: string;
-  readonly identity: Identity;
-  readonly directory: DataDirectory;
-  readonly disk: Disk;
-  /** Connects to the other servers. */
-  readonly dial: Dial;
+interface ClusterEntryDependencies extends ClusterSearchDependencies {
   readonly raft: RaftThread;
   readonly place: PlaceInCluster;
-  readonly logger: Logger;
-  /** Called when this server waits for the other servers of --cluster, and when the reason changes. */
-  readonly onWaiting: ((because: string) => void) | undefined;
 }
 
 /** Brings this server into its cluster, and tells other servers to which cluster it belongs. */
@@ -43,7 +32,23 @@ export class ClusterEntry {
   #refusal: string | undefined;
 
   /** Starts Raft, unless this server has to find its cluster first: see `enter`. Wait for `loaded` afterwards. */
-  static async prepare(deps: ClusterEntryDependencies): Promise<ClusterEntry> {
+  static async prepare(
+    { config, logger, onWaiting, version }: DaemonDependencies,
+    { dial, directory, disk: { disk }, identity }: Resources,
+    { place, raft }: Replication,
+  ): Promise<ClusterEntry> {
+    const deps = {
+      config,
+      version,
+      identity,
+      directory,
+      disk,
+      dial,
+      raft,
+      place,
+      logger,
+      onWaiting,
+    };
     const entry = new ClusterEntry(deps, await ClusterSearch.of(deps));
     if (entry.#search === undefined) await entry.#begin();
     return entry;
@@ -64,7 +69,7 @@ export class ClusterEntry {
     return this.#founding?.cluster;
   }
 
-  /** What this server tells other servers about itself. */
+  /** The report that other servers get about this one. */
   async report(proposal: Founding | undefined): Promise<Report> {
     if (this.#search !== undefined) return this.#search.report(proposal);
     const { config, directory, identity, raft, version } = this.#deps;
@@ -92,7 +97,7 @@ export class ClusterEntry {
    * them an operator has to add the server. This server must answer others meanwhile.
    */
   async enter(signal: AbortSignal): Promise<void> {
-    const { config, directory, identity, raft } = this.#deps;
+    const { config, dial, directory, identity, logger, place, raft } = this.#deps;
     if (this.#search !== undefined) {
       await this.#search.run(signal);
       await this.#begin();
@@ -105,7 +110,7 @@ export class ClusterEntry {
         this.#refusal = because;
       };
       const { consensus } = raft;
-      await joinCluster({ ...this.#deps, servers, consensus, refused }, signal);
+      await joinCluster({ identity, servers, dial, consensus, place, logger, refused }, signal);
       this.#refusal = undefined;
       // `PlaceInCluster` also removes the mark, but only when the log names this server. A spare gets no log.
       if (signal.aborted) return;

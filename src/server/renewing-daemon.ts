@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Status } from '../operations/observe/status.ts';
-import { Daemon, type DaemonDependencies } from './daemon.ts';
+import { Daemon } from './daemon.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
 
 /**
  * A `Daemon` that stops and starts again when it has met another history than its own. The start sets its files aside, and the leader sends it

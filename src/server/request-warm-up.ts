@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.ts';
 import type { Index, ServerId, Term } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
+import { nextTurn } from '../base/next-turn.ts';
 import { Gateway } from '../gateway/gateway.ts';
 import { anybody } from '../gateway/ports/access.ts';
 import type { ClusterView } from '../gateway/ports/cluster-view.ts';
@@ -16,7 +17,7 @@ import type { Ticket, Transition } from '../raft/events.ts';
 import type { Proposer } from '../raft/ports.ts';
 import { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
-import { nextTurn, practise } from '../runtime/process/warm-up.ts';
+import { warmUp } from '../runtime/process/warm-up.ts';
 import type { Engine } from '../sql/engine.ts';
 import { PageStore } from '../vfs/page-store.ts';
 
@@ -28,16 +29,16 @@ const handshake = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);
  * Compiles the code for requests before clients need it.
  * @param engine the one that serves the clients: code that V8 has optimized for another one would be of no use
  */
-export function practiseRequests(engine: Engine, logger: Logger): Promise<void> {
-  return practise(async () => {
-    const practice = new RequestPractice(engine);
-    await practice.prepare();
-    return () => practice.exercise();
+export function warmUpRequests(engine: Engine, logger: Logger): Promise<void> {
+  return warmUp(async () => {
+    const client = new WarmUpClient(engine);
+    await client.prepare();
+    return () => client.exercise();
   }, logger);
 }
 
-/** Carries out requests of an imaginary client on a database that nobody else sees, without Raft and sockets. See `practise`. */
-export class RequestPractice {
+/** Carries out requests of an imaginary client on a database that nobody else sees, without Raft and sockets. See `warmUp`. */
+export class WarmUpClient {
   readonly #raft: ImaginaryRaft;
   readonly #client: RequestLoop;
 
@@ -69,10 +70,10 @@ export class RequestPractice {
     this.#client.receive(handshake);
   }
 
-  /** Makes a table. Each first request takes long, so others have their turn between them. Call it before `exercise`. */
+  /** Makes a table. Each first request takes long, so other work runs between them. Call it before `exercise`. */
   async prepare(): Promise<void> {
     for (const request of preparations) {
-      await nextTurn();
+      await nextTurn(nodeClock);
       this.#carryOut(request);
     }
   }
@@ -134,7 +135,7 @@ class ImaginaryRaft implements Consensus, Proposer {
 }
 
 function never(): never {
-  throw new Error('the practice needs no other server and no thread');
+  throw new Error('the warm-up needs no other server and no thread');
 }
 
 const noCluster: ClusterView = {
@@ -147,9 +148,9 @@ const noCluster: ClusterView = {
 };
 
 const output: Output = {
-  client: 'practice',
+  client: 'warm-up',
   write(bytes) {
-    assert(bytes[4] !== responseTable.failure.type, 'each request of the practice succeeds');
+    assert(bytes[4] !== responseTable.failure.type, 'each request of the warm-up succeeds');
     return true;
   },
   bufferedBytes: 0,
@@ -169,9 +170,9 @@ const text = { type: 'text', value: 'x'.repeat(100) } as const;
 const [key, row, change] = [[one], [text], [text, one]].map((values) => encodeParameters(values));
 if (key === undefined || row === undefined || change === undefined) never();
 
-/** What the client does once. */
+/** The requests that the client sends once. */
 const preparations = encoded([
-  { kind: 'open', filename: 'practice', flags: 0n, vfs: '' },
+  { kind: 'open', filename: 'warm-up', flags: 0n, vfs: '' },
   withSql('execSql', 'CREATE TABLE t(id INTEGER PRIMARY KEY, text)'),
   withSql('execSql', insert, row),
   { kind: 'prepare', schema: 0, database: 0n, sql: Buffer.from(read) },
@@ -179,7 +180,7 @@ const preparations = encoded([
   { kind: 'prepare', schema: 0, database: 0n, sql: Buffer.from(update) },
 ]);
 
-/** What it repeats. */
+/** The requests that the client repeats. */
 const exercises = encoded([
   { kind: 'query', schema: 0, database: 0, statement: 0, parameters: key },
   withSql('querySql', read, key),

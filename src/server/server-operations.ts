@@ -1,11 +1,7 @@
 import { statfs } from 'node:fs/promises';
-import type { Dial } from '../../packages/client/src/socket.ts';
 import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
-import type { PortProtection } from '../cluster/members/port-protection.ts';
-import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/thread-messages.ts';
-import type { Listener } from '../frontends/dqlite/listener.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import type { Subscriptions } from '../live/subscriptions.ts';
 import { system } from '../native/system.ts';
@@ -20,34 +16,28 @@ import type {
   Operations,
 } from '../operations/observe/operations.ts';
 import { type ClusterOverview, overviewOf } from '../operations/observe/overview.ts';
-import type { LogEntry, ServerLog } from '../operations/observe/server-log.ts';
+import type { LogEntry } from '../operations/observe/server-log.ts';
 import type { SlowStatements, SlowText } from '../operations/observe/slow-statements.ts';
-import type { ArchiveStatus, ScrubStatus, Status } from '../operations/observe/status.ts';
+import type { ArchiveStatus, Status } from '../operations/observe/status.ts';
 import {
   reasonForNoLeader,
   serverStatuses,
   toleratedFailures,
 } from '../operations/observe/status-report.ts';
-import type { Config } from '../operations/settings/config.ts';
 import { textOfName } from '../protocol/kinds.ts';
-import type { SqlStateMachine } from '../replica/state-machine.ts';
 import type { ProcessMeter } from '../runtime/process/process-sample.ts';
 import { watchTurns } from '../runtime/process/turn-watch.ts';
-import type { ClientAccess } from '../security/access/client-access.ts';
 import type {
   InvitationMade,
   InvitationRequest,
   Invitations,
 } from '../security/certificates/invitations.ts';
-import type { ServerTls } from '../security/tls/server-tls.ts';
-import type { Engine } from '../sql/engine.ts';
-import type { ThreadPool } from '../sql/thread/thread-pool.ts';
-import type { Identity } from '../storage/directory/app-files.ts';
-import type { DataDirectory } from '../storage/directory/directory.ts';
 import { asideFolders } from '../storage/directory/set-aside.ts';
-import type { OpenedDisk } from '../storage/disk/open-disk.ts';
-import type { PageStore } from '../vfs/page-store.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+import type { Replication } from './replication.ts';
+import type { Resources } from './resources.ts';
+import type { StartedSql } from './start-sql.ts';
 
 const PAGE_BYTES = 4096;
 /** Longer lists help nobody. */
@@ -55,45 +45,32 @@ const MAX_SESSIONS = 1000;
 /** The name of an operator who uses the command line. */
 const HERE = 'a command on this machine';
 
-/** The parts of a server that operators look at. */
-export interface ServerOperationsDependencies {
-  readonly access: ClientAccess;
-  /** Undefined: the cluster has no archive. */
-  readonly archive: () => ArchiveStatus | undefined;
-  readonly scrub: () => ScrubStatus;
-  readonly config: Config;
-  readonly version: string;
-  readonly identity: Identity;
-  readonly invitations: Invitations;
-  readonly directory: DataDirectory;
-  readonly disk: OpenedDisk;
-  /** Connects to other servers. */
-  readonly dial: Dial;
-  readonly engine: Engine;
+/** The modules of a server that operators look at. */
+interface ObservedModules {
+  readonly resources: Resources;
+  readonly replication: Replication;
   readonly entry: ClusterEntry;
+  readonly sql: StartedSql;
   readonly gateway: Gateway;
-  readonly listener: Listener;
-  readonly logger: ServerLog;
-  readonly machine: SqlStateMachine;
-  readonly raft: RaftThread;
-  readonly protection: PortProtection;
-  readonly tls: ServerTls | undefined;
+  readonly invitations: Invitations;
   readonly settings: LiveSettings;
   readonly slowStatements: SlowStatements;
-  readonly sqlThreads: ThreadPool;
-  readonly store: PageStore;
   readonly subscriptions: Subscriptions;
+  /** Undefined: the cluster has no archive. */
+  readonly archive: () => ArchiveStatus | undefined;
 }
 
-/** Looks at the parts of a server for its operators. */
+/** Looks at the modules of a server for its operators. */
 export class ServerOperations implements Operations {
-  readonly #deps: ServerOperationsDependencies;
+  readonly #deps: DaemonDependencies;
+  readonly #modules: ObservedModules;
   readonly #startedAt = performance.now();
   readonly #history: LoadHistory;
   readonly #turns = watchTurns();
   #meter: ProcessMeter | undefined;
 
-  constructor(deps: ServerOperationsDependencies) {
+  constructor(deps: DaemonDependencies, modules: ObservedModules) {
+    this.#modules = modules;
     this.#deps = deps;
     this.#history = new LoadHistory(() => this.#load());
   }
@@ -105,11 +82,13 @@ export class ServerOperations implements Operations {
   }
 
   async status(): Promise<Status> {
-    return this.#statusOf(await this.#deps.raft.status());
+    return this.#statusOf(await this.#modules.replication.raft.status());
   }
 
   async overview(): Promise<ClusterOverview> {
-    const { dial, entry, raft } = this.#deps;
+    const { dial } = this.#modules.resources;
+    const { entry } = this.#modules;
+    const { raft } = this.#modules.replication;
     const self = await entry.report(undefined);
     const { configuration, leader } = raft.consensus.latest;
     const { servers } = configuration;
@@ -127,7 +106,7 @@ export class ServerOperations implements Operations {
   }
 
   async health(): Promise<Health> {
-    return this.#healthOf(await this.#deps.raft.status());
+    return this.#healthOf(await this.#modules.replication.raft.status());
   }
 
   /** Loads the code for `metrics`, which would delay the start. */
@@ -138,7 +117,9 @@ export class ServerOperations implements Operations {
   }
 
   async metrics(): Promise<string> {
-    const { access, directory, gateway, raft, sqlThreads, store } = this.#deps;
+    const { access, directory } = this.#modules.resources;
+    const { gateway, sql } = this.#modules;
+    const { raft, store } = this.#modules.replication;
     const { metricsText, ProcessMeter } = await this.loadMetrics();
     this.#meter ??= new ProcessMeter();
     const node = await raft.status();
@@ -150,18 +131,20 @@ export class ServerOperations implements Operations {
       requests: gateway.shared.times,
       auditEvents: access.audit.counts,
       requestsUnderWay: gateway.busySessionCount,
-      subscriptions: this.#deps.subscriptions.counts,
+      subscriptions: this.#modules.subscriptions.counts,
       databases: await this.databases(),
       clientBytes: gateway.shared.clientMemory.heldBytes,
       pageBytes: store.memory.presentPages * PAGE_BYTES,
-      sqlThreads: sqlThreads.size,
+      sqlThreads: sql.threads.size,
       freeDiskBytes: disk && disk.bavail * disk.bsize,
       process: this.#meter.sample(),
     });
   }
 
   async invite(request: InvitationRequest): Promise<InvitationMade> {
-    const { access, config, invitations } = this.#deps;
+    const { access } = this.#modules.resources;
+    const { config } = this.#deps;
+    const { invitations } = this.#modules;
     if (!config.httpOnMainPort) {
       return {
         refused: 'new servers need HTTP on the port of this one: start it without --no-http',
@@ -180,7 +163,7 @@ export class ServerOperations implements Operations {
   }
 
   #load(): Load {
-    const { busySessionCount, shared } = this.#deps.gateway;
+    const { busySessionCount, shared } = this.#modules.gateway;
     const { reads, writes, phases, failures } = shared.times;
     const used = process.cpuUsage();
     return {
@@ -197,7 +180,7 @@ export class ServerOperations implements Operations {
   }
 
   async sessions(): Promise<readonly ClientStatus[]> {
-    const { gateway, subscriptions } = this.#deps;
+    const { gateway, subscriptions } = this.#modules;
     const order = ['statement', 'transaction', 'subscription', 'nothing'];
     return [...gateway.sessions(), ...subscriptions.list()]
       .sort((a, b) => order.indexOf(a.doing) - order.indexOf(b.doing))
@@ -205,16 +188,20 @@ export class ServerOperations implements Operations {
   }
 
   async kill(id: number, by = HERE): Promise<{ readonly ended: Killed }> {
-    const { gateway, subscriptions } = this.#deps;
+    const { gateway, subscriptions } = this.#modules;
     const ended = subscriptions.kill(id) ? 'subscription' : gateway.interrupt(id);
     if (ended === 'statement' || ended === 'transaction' || ended === 'subscription') {
-      this.#deps.access.audit.record('client interrupted', { name: by, connection: id, ended });
+      this.#modules.resources.access.audit.record('client interrupted', {
+        name: by,
+        connection: id,
+        ended,
+      });
     }
     return { ended };
   }
 
   async slowStatements(): Promise<readonly SlowText[]> {
-    return this.#deps.slowStatements.list();
+    return this.#modules.slowStatements.list();
   }
 
   async log(): Promise<readonly LogEntry[]> {
@@ -222,7 +209,7 @@ export class ServerOperations implements Operations {
   }
 
   async settings(): Promise<readonly SettingStatus[]> {
-    return this.#deps.settings.list();
+    return this.#modules.settings.list();
   }
 
   async change(
@@ -230,13 +217,14 @@ export class ServerOperations implements Operations {
     value: string,
     by = HERE,
   ): Promise<{ readonly problem: string | undefined }> {
-    const problem = this.#deps.settings.change(name, value);
+    const problem = this.#modules.settings.change(name, value);
     if (problem === undefined) this.#deps.logger.info({ by, name, value }, 'a setting was changed');
     return { problem };
   }
 
   async databases(): Promise<DatabaseStatus[]> {
-    const { gateway, machine } = this.#deps;
+    const { gateway } = this.#modules;
+    const { machine } = this.#modules.replication;
     return Array.from(machine.replicas, ([name, replica]) => ({
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
@@ -245,7 +233,9 @@ export class ServerOperations implements Operations {
   }
 
   async #healthOf(node: RaftThreadStatus): Promise<Health> {
-    const { entry, gateway, identity, machine, raft } = this.#deps;
+    const { entry, gateway } = this.#modules;
+    const { identity } = this.#modules.resources;
+    const { machine, raft } = this.#modules.replication;
     const { latest: transition } = raft.consensus;
     const { servers } = transition.configuration;
     const isSpare = servers.find(({ id }) => id === identity.id)?.role === 'spare';
@@ -264,9 +254,11 @@ export class ServerOperations implements Operations {
   }
 
   async #statusOf(node: RaftThreadStatus): Promise<Status> {
-    const setAside = await asideFolders(this.#deps.directory.path);
-    const { config, directory, disk, engine, entry, gateway, identity, listener, machine, raft } =
-      this.#deps;
+    const { config } = this.#deps;
+    const { directory, disk, identity, listener, protection, tls } = this.#modules.resources;
+    const { machine, raft, scrub } = this.#modules.replication;
+    const { archive, entry, gateway, sql } = this.#modules;
+    const setAside = await asideFolders(directory.path);
     const { latest: transition } = raft.consensus;
     const { id, address } = identity;
     const { servers } = transition.configuration;
@@ -278,10 +270,10 @@ export class ServerOperations implements Operations {
       id,
       address,
       listen: config.listen ?? address,
-      protection: this.#deps.protection,
-      tls: this.#deps.tls?.status(),
+      protection,
+      tls: tls?.status(),
       dataDir: directory.path,
-      engine: engine.build,
+      engine: sql.engine.build,
       disk: disk.backend,
       diskReason: disk.reason,
       lacksSpace: transition.lacksSpace === true,
@@ -298,8 +290,8 @@ export class ServerOperations implements Operations {
       commitIndex: node.raft?.commitIndex ?? 0,
       appliedIndex: machine.appliedIndex,
       snapshotIndex: node.raft?.snapshotIndex ?? 0,
-      archive: this.#deps.archive(),
-      scrub: this.#deps.scrub(),
+      archive: archive(),
+      scrub: scrub.status,
       connections: listener.connectionCount,
       databases: [...machine.replicas.keys()].map(textOfName),
       longestTurns: { main: this.#turns.longest, raft: node.longestTurn },

@@ -1,5 +1,4 @@
 import { availableParallelism } from 'node:os';
-import type { Logger } from '../base/logger.ts';
 import type { LongWork } from '../gateway/ports/long-work.ts';
 import type { Config } from '../operations/settings/config.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
@@ -12,7 +11,7 @@ import { ThreadPool } from '../sql/thread/thread-pool.ts';
 import { newUse } from '../vfs/files/temporary-space.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { memoryForData } from './create-page-store.ts';
-import { practiseRequests } from './request-warm-up.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
 
 /** SQLite of one server. */
 export interface StartedSql {
@@ -21,26 +20,22 @@ export interface StartedSql {
   /** Makes another one, when the first has failed. */
   readonly createEngine: () => Engine;
   /** Run long statements. */
-  readonly sqlThreads: ThreadPool;
+  readonly threads: ThreadPool;
   /** Undefined: the main thread keeps its priority. */
   readonly longWork: LongWork | undefined;
-  /** See `practiseRequests`. */
-  readonly practise: () => Promise<void>;
 }
 
-/** The parts of the server that SQLite uses. */
-interface SqlDependencies {
-  /** The server is a part of an application, and must not take the processors from it. */
-  readonly isEmbedded?: boolean;
-  readonly store: PageStore;
-  readonly logger: Logger;
-  /** The directory for scratch files. */
-  readonly directory: string;
-}
-
-/** Compiles SQLite, and makes what runs it. @throws UsageError when its package is not installed */
-export function startSql(config: Config, deps: SqlDependencies): StartedSql {
-  const { directory, isEmbedded, logger, store } = deps;
+/**
+ * Compiles SQLite, and makes what runs it.
+ * @param directory for scratch files
+ * @throws UsageError when its package is not installed
+ */
+export function startSql(
+  deps: DaemonDependencies,
+  store: PageStore,
+  directory: string,
+): StartedSql {
+  const { config, isEmbedded, logger } = deps;
   const compiled = compileEngine(config.engine);
   const limits = engineLimits(config);
   const longWork = isEmbedded === true ? undefined : new MainThreadPriority();
@@ -50,7 +45,7 @@ export function startSql(config: Config, deps: SqlDependencies): StartedSql {
     engine,
     createEngine,
     longWork,
-    sqlThreads: new ThreadPool({
+    threads: new ThreadPool({
       createThread: sqlThreadCreator(
         { engine: compiled, limits, pageLimits: store.limits, directory },
         logger,
@@ -63,14 +58,13 @@ export function startSql(config: Config, deps: SqlDependencies): StartedSql {
       hasRequests: busySinceLastCall(),
       waitingThreads: Math.min(availableParallelism(), mostWaitingProcessors) + 1,
     }),
-    practise: () => practiseRequests(engine, logger),
   };
 }
 
 /** A thread needs some 10 MiB. On a large machine not every processor has one that waits. */
 const mostWaitingProcessors = 4;
 
-/** Without requests the main thread works for less than this part of the time. */
+/** Without requests the main thread works for less than this share of the time. */
 const idleShare = 0.03;
 
 /** The returned function says whether the main thread has had much to do since its last call. */
@@ -84,7 +78,7 @@ function busySinceLastCall(): () => boolean {
   };
 }
 
-/** What SQL statements of all threads may use together. */
+/** The limits for the statements of all threads together. */
 function engineLimits(config: Config): Partial<EngineLimits> {
   return {
     statementBytes: config.maxStatementSize,

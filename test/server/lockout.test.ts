@@ -52,7 +52,7 @@ t.test('the addresses of clients that have logged in, and of members, stay open'
   lockout.letIn('2001:db8:1:2::7:4000');
   guess('2001:db8:1:2::8:4000', 10);
   t.notOk(lockout.isLocked('2001:db8:1:2::8'));
-  lockout.memberAddresses = () => ['@socket', 'nowhere.invalid:9001', 'localhost:9002'];
+  lockout.exemptMembers(['@socket', 'nowhere.invalid:9001', 'localhost:9002']);
   guess('127.0.0.1:4000', 3);
   await until(
     () => !lockout.isLocked('127.0.0.1'),

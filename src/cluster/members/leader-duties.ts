@@ -3,16 +3,13 @@ import { describeServer, reportOf } from '../../admin/cluster.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import { type Config, electionTimeoutMs } from '../../operations/settings/config.ts';
-import type { Server } from '../../protocol/log.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
-import { findPage } from '../scrub/lost-pages.ts';
-import { Repairs } from '../scrub/repairs.ts';
-import { Scrub } from '../scrub/scrub.ts';
 import { DataComparison, type DataComparisonDependencies } from './data-comparison.ts';
 import { DiskHealth } from './disk-health.ts';
 import { FollowerWatch } from './follower-watch.ts';
 import { MemberFormats } from './member-formats.ts';
+import type { PlaceInCluster } from './place-in-cluster.ts';
 import { type MemberDescription, RoleManager } from './role-manager.ts';
 import { UnfitLeader } from './unfit-leader.ts';
 
@@ -24,10 +21,11 @@ export interface LeaderDutiesDependencies {
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
+  readonly place: PlaceInCluster;
   readonly describeSelf: () => MemberDescription;
   /** Connects to other servers. */
   readonly dial: Dial;
-  readonly directory: DataComparisonDependencies['directory'] & { readonly path: string };
+  readonly directory: DataComparisonDependencies['directory'];
   readonly fatal: DataComparisonDependencies['fatal'];
   /** The databases. */
   readonly machine: DataComparisonDependencies['machine'] & {
@@ -41,7 +39,7 @@ export interface LeaderDutiesDependencies {
 /**
  * What a leader does for its cluster besides Raft: it assigns the roles of the members, watches its own disk, and watches
  * whether the members follow its log. Every server has these duties, and carries them out only while it leads. But it always compares its
- * databases with those of the others, and looks for damage on its disk.
+ * databases with those of the others.
  */
 export class LeaderDuties {
   /** Undefined when --no-role-management is given. */
@@ -51,10 +49,11 @@ export class LeaderDuties {
   readonly #followers: FollowerWatch;
   readonly #formats: MemberFormats;
   readonly comparison: DataComparison;
-  readonly scrub: Scrub;
+  readonly #place: PlaceInCluster;
 
   constructor(deps: LeaderDutiesDependencies) {
     const { config, self, raft, describeSelf, dial, logger, machine, store } = deps;
+    this.#place = deps.place;
     const timeoutMs = electionTimeoutMs(config);
     const common = {
       clock: nodeClock,
@@ -95,27 +94,14 @@ export class LeaderDuties {
       ...deps,
       onStopped: () => this.#unfitLeader.placeChanged(),
     });
-    const members = (): readonly Server[] => raft.consensus.latest.configuration.servers;
-    this.scrub = new Scrub({
-      directory: deps.directory.path,
-      intervalMs: config.scrubInterval,
-      repairs: new Repairs({
-        findPage: (page) => findPage({ dial, members, self }, page),
-        repair: (damage, page) => raft.repair(damage, page),
-        logger,
-      }),
-      clock: nodeClock,
-      logger,
-    });
-    raft.onRescued = () => this.scrub.hurry();
     this.#followers = new FollowerWatch({ ...common, status: raftStatus });
   }
 
   start(): void {
+    this.#place.changes.add(() => this.#placeChanged());
     void this.#roles?.run();
     void this.#diskHealth.run();
     this.#followers.start();
-    this.scrub.start();
     this.#formats.start();
     this.#unfitLeader.placeChanged();
   }
@@ -127,11 +113,9 @@ export class LeaderDuties {
     this.#formats.stop();
     this.#unfitLeader.stop();
     this.comparison.stop();
-    this.scrub.stop();
   }
 
-  /** Call this when the place of this server in the cluster has changed. */
-  placeChanged(): void {
+  #placeChanged(): void {
     this.#unfitLeader.placeChanged();
     this.#formats.placeChanged();
     this.#roles?.wake();

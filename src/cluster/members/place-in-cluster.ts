@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Transition } from '../../raft/events.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
@@ -12,8 +13,8 @@ export class PlaceInCluster {
   readonly #identity: Identity;
   readonly #directory: DataDirectory;
   readonly #logger: Logger;
-  /** Called after every transition. */
-  onChange: () => void = () => {};
+  /** Notified after every transition. */
+  readonly changes = new Listeners();
   #transition: Transition | undefined;
   #waiting: { until: (transition: Transition) => boolean; resolve: () => void }[] = [];
   #writing: Promise<void> = Promise.resolve();
@@ -34,7 +35,7 @@ export class PlaceInCluster {
     const met = this.#waiting.filter(({ until }) => until(transition));
     this.#waiting = this.#waiting.filter((waiting) => !met.includes(waiting));
     for (const { resolve } of met) resolve();
-    this.onChange();
+    this.changes.notify();
   }
 
   /** Resolves as soon as `condition` holds. */

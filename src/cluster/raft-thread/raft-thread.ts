@@ -51,8 +51,6 @@ export class RaftThread {
   readonly consensus: RaftConsensus;
   /** Where the state machine proposes transactions. */
   readonly proposer: Proposer;
-  /** Called when a page came from another server, because the disk has lost it. */
-  onRescued: () => void = () => {};
   readonly #deps: RaftThreadDependencies;
   readonly #worker: Worker;
   readonly #channel: ThreadChannel<ToRaft, FromRaft>;
@@ -175,7 +173,6 @@ export class RaftThread {
       outcome: page === undefined ? 'no server has it' : 'another server has sent it',
     };
     this.#deps.logger.warn(fields, 'the disk has lost a page that a request needs');
-    if (page !== undefined) this.onRescued();
     return page;
   }
 

@@ -39,8 +39,7 @@ export interface ListenerDependencies {
 
 /** Accepts connections of clients and of other servers. Closes the least needed connection when there are too many. */
 export class Listener {
-  /** Called with each new socket, which is paused. Until this is set, new connections are closed. */
-  onConnection: ((accepted: Socket) => Accepted) | undefined;
+  #onConnection: ((accepted: Socket) => Accepted) | undefined;
   readonly #deps: ListenerDependencies;
   readonly #server: Server;
   #isUnixSocket = false;
@@ -70,7 +69,13 @@ export class Listener {
     return this.#sockets.size;
   }
 
-  /** Listens on an address. Does nothing when it listens already. @throws StartFailure */
+  /** Listens on an address, and calls `onConnection` with each new socket, which is paused. @throws StartFailure */
+  serve(address: string, onConnection: (accepted: Socket) => Accepted): Promise<void> {
+    this.#onConnection = onConnection;
+    return this.open(address);
+  }
+
+  /** Holds an address, unless it does already. Until `serve`, new connections are closed. @throws StartFailure */
   async open(address: string): Promise<void> {
     if (this.#server.listening) return;
     const endpoint = parseAddress(address);
@@ -112,11 +117,11 @@ export class Listener {
     }
     // The client has left already. Its bytes can still be read, but they must not count as those of a unix socket.
     const hasLeft = remoteAddress === undefined && !this.#isUnixSocket;
-    if (this.onConnection === undefined || hasLeft || !this.#hasCapacity()) {
+    if (this.#onConnection === undefined || hasLeft || !this.#hasCapacity()) {
       accepted.destroy();
       return;
     }
-    this.add(this.onConnection(accepted));
+    this.add(this.#onConnection(accepted));
   }
 
   /**

@@ -1,45 +1,41 @@
 import type { Logger } from '../../base/logger.ts';
+import { nextTurn } from '../../base/next-turn.ts';
 import { nodeClock } from './node-clock.ts';
 
-/** How long a practice uses its thread, in parts. Between the parts others have their turn. */
+/** How long a warm-up uses its thread, in time slices. Other work runs between them. */
 const TOTAL_MS = 150;
-const PART_MS = 2;
+const SLICE_MS = 2;
 
 /**
- * Repeats an exercise while the server starts. The JavaScript engine compiles code well only when it has run often, and without practice
- * the first clients would wait for this. When the practice fails, for example for lack of memory, only the first requests take longer.
+ * Repeats an exercise while the server starts. The JavaScript engine compiles code well only when it has run often, and without a warm-up
+ * the first clients would wait for this. When the warm-up fails, for example for lack of memory, only the first requests take longer.
  *
  * @param begin prepares the exercise, and returns it
  */
-export async function practise(
+export async function warmUp(
   begin: () => Promise<() => Promise<void> | void>,
   logger: Logger,
 ): Promise<void> {
   try {
-    await nextTurn();
+    await nextTurn(nodeClock);
     transferOnce();
     const exercise = await begin();
     for (let usedMs = 0; usedMs < TOTAL_MS; ) {
-      await nextTurn();
+      await nextTurn(nodeClock);
       const beganAt = nodeClock.now();
-      while (nodeClock.now() < beganAt + PART_MS) await exercise();
+      while (nodeClock.now() < beganAt + SLICE_MS) await exercise();
       usedMs += nodeClock.now() - beganAt;
     }
   } catch (error) {
-    logger.debug({ err: error }, 'the practice before the first requests has failed');
+    logger.debug({ err: error }, 'the warm-up before the first requests has failed');
   }
 }
 
 /**
  * When a thread transfers its first buffer, V8 drops all optimized code that uses typed arrays. Each server transfers buffers sooner or
- * later, so the first transfer must come before the practice.
+ * later, so the first transfer must come before the warm-up.
  */
 function transferOnce(): void {
   const buffer = new ArrayBuffer(8);
   structuredClone(buffer, { transfer: [buffer] });
-}
-
-/** Resolves when others have had their turn. */
-export function nextTurn(): Promise<void> {
-  return new Promise((resolve) => nodeClock.nextTurn(resolve));
 }

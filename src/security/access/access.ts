@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { networkOf } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import { type Identity, noRights, type Rights } from '../../gateway/ports/access.ts';
@@ -48,8 +49,8 @@ export class Access {
   readonly #passwords = new PasswordChecks(this.#passwordThread.compare);
   readonly #watch: FileWatch;
   #entries: AccessEntries;
-  /** Called when the file has changed what anybody may do. */
-  onChange: () => void = () => {};
+  /** Notified when the file has changed what anybody may do. */
+  readonly changes = new Listeners();
 
   /** @throws UsageError when the file cannot be used */
   static async open(path: string, deps: AccessDependencies): Promise<Access> {
@@ -122,7 +123,7 @@ export class Access {
       if (changes === undefined) return;
       this.#entries = entries;
       this.#audit.record('access changed', { file: this.#path, ...changes });
-      this.onChange();
+      this.changes.notify();
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
       this.#logger.error({ err: error }, 'the access file cannot be used: the old rights stay');

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { DqliteError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ClientOrigin } from '../../frontends/dqlite/client-origin.ts';
 import {
@@ -34,6 +35,8 @@ export interface AccessSettings {
 export class ClientAccess {
   readonly audit: Audit;
   readonly lockout: Lockout;
+  /** Notified when the access file has changed what anybody may do. */
+  readonly changes = new Listeners();
   /** The access file. Undefined: everybody who is let in may do everything. */
   readonly #access: Access | undefined;
   readonly #tokens: Tokens | undefined;
@@ -54,13 +57,13 @@ export class ClientAccess {
       maxWrongPasswords,
       onLocked: (client) => audit.record('locked out', { client }),
     });
-    const parts = { audit, lockout, logger };
+    const deps = { audit, lockout, logger };
     const tokens =
-      jwtKeyFile && (await (await import('./tokens.ts')).Tokens.open(jwtKeyFile, parts));
-    if (path === undefined) return new ClientAccess(undefined, tokens, parts);
+      jwtKeyFile && (await (await import('./tokens.ts')).Tokens.open(jwtKeyFile, deps));
+    if (path === undefined) return new ClientAccess(undefined, tokens, deps);
     const { Access } = await import('./access.ts');
     try {
-      return new ClientAccess(await Access.open(path, parts), tokens, parts);
+      return new ClientAccess(await Access.open(path, deps), tokens, deps);
     } catch (error) {
       tokens?.close();
       throw error;
@@ -76,6 +79,12 @@ export class ClientAccess {
     this.#tokens = tokens;
     this.audit = audit;
     this.lockout = lockout;
+    access?.changes.add(() => {
+      this.changes.notify();
+      for (const [socket, name] of this.#servers) {
+        if (this.serverNames?.includes(name) === false) socket.destroy();
+      }
+    });
   }
 
   /** There are names with rights of their own, and users with passwords. */
@@ -123,17 +132,6 @@ export class ClientAccess {
   /** The names that may connect as servers of the cluster. Undefined: everybody with an accepted certificate may. */
   get serverNames(): readonly string[] | undefined {
     return this.#access?.serverNames;
-  }
-
-  /** Calls `changed` when the file has changed what anybody may do. */
-  set onChange(changed: () => void) {
-    if (this.#access === undefined) return;
-    this.#access.onChange = () => {
-      changed();
-      for (const [socket, name] of this.#servers) {
-        if (this.serverNames?.includes(name) === false) socket.destroy();
-      }
-    };
   }
 
   /** Closes the connection of another server as soon as its name may not be one any more. */

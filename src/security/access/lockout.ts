@@ -32,8 +32,7 @@ interface Tries {
  * Addresses of members and of clients that have logged in are never locked out: somebody behind the same proxy could shut them out.
  */
 export class Lockout {
-  /** The addresses of all members. They may have names instead of IP addresses. */
-  memberAddresses: () => readonly string[] = () => [];
+  #members: readonly string[] = [];
   readonly #deps: LockoutDependencies;
   readonly #tries = new Recent<Tries>();
   /** When a client of the address was let in. */
@@ -48,6 +47,11 @@ export class Lockout {
     if (this.#tries.size === 0) return false;
     const tries = this.#tries.get(networkOfHost(ip));
     return tries !== undefined && tries.lockedUntil > this.#deps.clock.now();
+  }
+
+  /** Names the addresses of all members, which are never locked out. They may have names instead of IP addresses. */
+  exemptMembers(addresses: readonly string[]): void {
+    this.#members = addresses;
   }
 
   /** A client from this address has shown who it is. */
@@ -81,7 +85,7 @@ export class Lockout {
 
   /** Lets the address in again if a member has it. */
   async #releaseMember(network: string): Promise<void> {
-    for (const address of this.memberAddresses()) {
+    for (const address of this.#members) {
       const endpoint = parseAddress(address);
       if (endpoint === undefined || 'path' in endpoint) continue;
       const found = await lookup(endpoint.host, { all: true }).catch(() => []);

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { UsageError } from '../../base/errors.ts';
+import { Listeners } from '../../base/listeners.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TlsFiles } from '../../operations/settings/tls-files.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
@@ -39,8 +40,8 @@ export class ServerTls {
   readonly #watch: FileWatch;
   readonly #timer: NodeJS.Timeout;
   #credentials: TlsCredentials;
-  /** Called when there are new credentials. */
-  onChange: () => void = () => {};
+  /** Notified when there are new credentials. */
+  readonly changes = new Listeners();
 
   /** @throws UsageError when the files cannot be used */
   static async open(options: ServerTlsOptions): Promise<ServerTls> {
@@ -81,7 +82,7 @@ export class ServerTls {
       this.acceptor.use(credentials);
       this.#dialer.use(credentials);
       this.#credentials = credentials;
-      this.onChange();
+      this.changes.notify();
       const { name, validUntil } = this.status();
       const closedConnections = this.acceptor.closeOutdated();
       audit.record('certificates changed', { name, validUntil, closedConnections });

@@ -1,0 +1,61 @@
+import { Gateway } from '../gateway/gateway.ts';
+import type { ClusterView } from '../gateway/ports/cluster-view.ts';
+import type { SessionLimits } from '../gateway/ports/limits.ts';
+import type { SlowStatements } from '../operations/observe/slow-statements.ts';
+import { seldom } from '../operations/observe/warnings.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+import type { Replication } from './replication.ts';
+import type { Resources } from './resources.ts';
+import type { StartedSql } from './start-sql.ts';
+
+/** The modules that requests work with. */
+interface GatewayModules {
+  readonly resources: Resources;
+  readonly replication: Replication;
+  readonly sql: StartedSql;
+  readonly cluster: ClusterView;
+  readonly limits: SessionLimits;
+  readonly slowStatements: SlowStatements;
+}
+
+/** Makes the gateway, which carries out the requests of all front ends. */
+export function createGateway(
+  { config, logger }: DaemonDependencies,
+  { cluster, limits, replication, resources, slowStatements, sql }: GatewayModules,
+): Gateway {
+  const { access, identity } = resources;
+  return new Gateway({
+    machine: replication.machine,
+    consensus: replication.raft.consensus,
+    clock: nodeClock,
+    limits,
+    engine: sql.engine,
+    // No data is lost: the pages of the databases are in the PageStore, and not in SQLite.
+    replaceEngine: async (cause) => {
+      logger.error({ err: cause }, 'SQLite failed and is started again');
+      return sql.createEngine();
+    },
+    sqlThreads: config.sqlThreads > 0 ? sql.threads : undefined,
+    server: { id: identity.id, failureDomain: config.failureDomain },
+    cluster,
+    onAudit: access.onAudit,
+    identify: access.identifyUser,
+    logIn: access.logIn,
+    identifyGrant: access.identifyGrant,
+    longWork: sql.longWork,
+    onSlowStatement: (statement) => {
+      slowStatements.add(statement);
+      logger.warn({ ...statement }, 'slow statement');
+    },
+    onTableRebuilt: (database, table) =>
+      logger.warn(
+        { database, table },
+        'a table is being rebuilt: DROP TABLE ran no actions of foreign keys',
+      ),
+    onClientMemoryFull: seldom((heldBytes) =>
+      logger.warn({ heldBytes }, 'the memory for clients is used up: see --max-client-memory'),
+    ),
+    trace: replication.trace,
+  });
+}

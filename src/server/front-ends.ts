@@ -1,0 +1,151 @@
+import type { Socket } from 'node:net';
+import { availableParallelism } from 'node:os';
+import { introductionIn } from '../cluster/peers/introduction.ts';
+import { BusyPoll } from '../frontends/dqlite/busy-poll.ts';
+import { ClientConnections } from '../frontends/dqlite/client-connections.ts';
+import { type ClientOrigin, ownApplication } from '../frontends/dqlite/client-origin.ts';
+import { acceptHttp } from '../frontends/dqlite/http-port.ts';
+import type { HttpServer } from '../frontends/http/http-server.ts';
+import { LazyHttpServer } from '../frontends/http/lazy-http-server.ts';
+import type { Gateway } from '../gateway/gateway.ts';
+import type { Subscriptions } from '../live/subscriptions.ts';
+import { loadNativeAddon } from '../native/addon.ts';
+import { serveControl } from '../operations/observe/control.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import { clientReading } from '../runtime/sockets/batch-reads.ts';
+import type { Invitations } from '../security/certificates/invitations.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { busyPollLimitMs } from './daemon-options.ts';
+import type { Replication } from './replication.ts';
+import type { Resources } from './resources.ts';
+import type { ServerOperations } from './server-operations.ts';
+
+/** The modules behind the front ends. */
+interface FrontEndModules {
+  readonly resources: Resources;
+  readonly replication: Replication;
+  readonly gateway: Gateway;
+  readonly operations: ServerOperations;
+  readonly invitations: Invitations;
+  readonly subscriptions: Subscriptions;
+}
+
+/** The ways into a server: dqlite's protocol, HTTP, and the control socket. */
+export class FrontEnds {
+  readonly #deps: DaemonDependencies;
+  readonly #modules: FrontEndModules;
+  readonly #connections: ClientConnections;
+  readonly #http: LazyHttpServer;
+  #control: { close(): void } | undefined;
+
+  constructor(deps: DaemonDependencies, modules: FrontEndModules) {
+    this.#deps = deps;
+    this.#modules = modules;
+    const { config, logger } = deps;
+    const { access, listener, tls } = modules.resources;
+    const { machine, raft } = modules.replication;
+    this.#http = new LazyHttpServer(() => this.#createHttp(), logger);
+    this.#connections = new ClientConnections({
+      gateway: modules.gateway,
+      identify: (origin) => access.identify(origin),
+      hasUsers: access.takesLogins,
+      adoptPeer: (socket, peer, rest, origin) => {
+        access.watchServer(socket, origin);
+        const hosts = access.isRestricted ? origin.tls?.certificate?.hosts : undefined;
+        raft.adoptPeer(socket, introductionIn(peer, hosts), rest);
+      },
+      tls,
+      maxHandshakes: config.maxHandshakes,
+      audit: access.audit,
+      adoptTls: (socket, first) => raft.adoptTls(socket, first),
+      onHttp: config.httpOnMainPort ? this.#onHttp : undefined,
+      replaced: (...connections) => listener.add(...connections),
+      startReading: clientReading(loadNativeAddon().addon),
+      busyPoll: new BusyPoll({
+        clock: nodeClock,
+        limitMs: busyPollLimitMs(config, availableParallelism()),
+        othersWork: () => machine.committing,
+      }),
+      logger,
+    });
+  }
+
+  /** Where the console is. Undefined: this server speaks no HTTP. */
+  get consoleUrl(): string | undefined {
+    const { http, httpOnMainPort } = this.#deps.config;
+    const { httpTls, identity, tls } = this.#modules.resources;
+    const address = httpOnMainPort ? identity.address : http;
+    const scheme = (httpOnMainPort ? tls : httpTls) ? 'https' : 'http';
+    // An abstract unix socket has no URL.
+    return address?.startsWith('@') === false ? `${scheme}://${address}/` : undefined;
+  }
+
+  /** Accepts connections from now on. @throws StartFailure */
+  async serve(): Promise<void> {
+    const { config, logger } = this.#deps;
+    const { operations, resources } = this.#modules;
+    const { access, directory, httpListener, httpTls, identity, listener, tls } = resources;
+    await listener.serve(config.listen ?? identity.address, (socket) =>
+      this.#connections.accept(socket),
+    );
+    if (config.http !== undefined) {
+      const port = {
+        acceptor: httpTls ?? tls?.acceptor,
+        audit: access.audit,
+        onHttp: this.#onHttp,
+      };
+      await httpListener.serve(config.http, (socket) => acceptHttp(socket, port));
+    }
+    this.#control = await serveControl(directory.path, operations, logger);
+  }
+
+  /** Serves the application that has started this server in itself. */
+  acceptApplication(socket: Socket): void {
+    this.#modules.resources.listener.add(this.#connections.accept(socket, ownApplication));
+  }
+
+  /** Loads the HTTP server before its first client needs it, if this server speaks HTTP. */
+  async loadHttp(): Promise<void> {
+    const { http, httpOnMainPort } = this.#deps.config;
+    if (httpOnMainPort || http !== undefined) await this.#http.load();
+  }
+
+  /**
+   * Accepts no more connections, and answers the requests that are under way.
+   * @param hasSuccessor another server leads now, to which the clients can go
+   * @param deadline an instant of `performance.now`
+   */
+  async finishRequests(hasSuccessor: boolean, deadline: number): Promise<void> {
+    const { httpListener, listener } = this.#modules.resources;
+    listener.stopAccepting();
+    httpListener.stopAccepting();
+    // This server now tells its clients which server leads, and they go there. If it closed their connections, they would
+    // not know whether their requests were executed.
+    if (hasSuccessor) await this.#connections.untilQuiet(deadline);
+    await this.#connections.finishRequests(deadline);
+    await this.#http.finishRequests(deadline);
+    this.#control?.close();
+  }
+
+  readonly #onHttp = (socket: Socket, origin: ClientOrigin) => this.#http.accept(socket, origin);
+
+  async #createHttp(): Promise<HttpServer> {
+    const { config, logger, version } = this.#deps;
+    const { gateway, invitations, operations, resources, subscriptions } = this.#modules;
+    const { access, dial, identity } = resources;
+    const { createHttpServer } = await import('../frontends/http/create-http-server.ts');
+    await operations.loadMetrics();
+    const server = {
+      access,
+      config,
+      dial,
+      gateway,
+      logger,
+      operations,
+      invitations,
+      subscriptions,
+      version,
+    };
+    return createHttpServer({ server, address: identity.address });
+  }
+}

@@ -1,0 +1,114 @@
+import type { MessagePort } from 'node:worker_threads';
+import type { Trace } from '../base/trace.ts';
+import { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
+import { contradictionText, leastLastTerm, markContradiction } from '../cluster/members/renew.ts';
+import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
+import { findPage } from '../cluster/scrub/lost-pages.ts';
+import { Repairs } from '../cluster/scrub/repairs.ts';
+import { Scrub } from '../cluster/scrub/scrub.ts';
+import { openTrace } from '../operations/observe/trace-writer.ts';
+import type { Transition } from '../raft/events.ts';
+import { SqlStateMachine } from '../replica/state-machine.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import { timed } from '../storage/checkpoint/disk-speed.ts';
+import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
+import type { PageStore } from '../vfs/page-store.ts';
+import { createPageStore } from './create-page-store.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+import { machineLimits, peerTlsOptions, raftThreadOptions } from './daemon-options.ts';
+import type { Resources } from './resources.ts';
+import { archiveChannel } from './start-archive.ts';
+
+/** The pages of the databases, and Raft, which keeps them the same on all servers. */
+export interface Replication {
+  readonly store: PageStore;
+  readonly machine: SqlStateMachine;
+  readonly raft: RaftThread;
+  readonly place: PlaceInCluster;
+  readonly scrub: Scrub;
+  readonly trace: Trace;
+  /** The way to the committed log, for the archive. Undefined: there is none. */
+  readonly log: MessagePort | undefined;
+}
+
+/** Connects the state machine and Raft. Raft reads no file and calls nothing before `ClusterEntry` begins it. */
+export async function createReplication(
+  deps: DaemonDependencies,
+  resources: Resources,
+): Promise<Replication> {
+  const { config, fatal, logger } = deps;
+  const { access, dial, directory, disk, identity, tls } = resources;
+  const log = archiveChannel(config);
+  // The Raft thread opens a disk of its own, and must not choose a back end that has failed here.
+  const diskBackend = disk.backend === 'node' ? 'node' : config.diskBackend;
+  const raftOptions = raftThreadOptions({ ...config, diskBackend }, identity, directory.path, {
+    isEmbedded: deps.isEmbedded,
+    log: log?.port1,
+    tls: peerTlsOptions(tls, access),
+    leastLastTerm: await leastLastTerm(directory),
+  });
+  const trace = openTrace(raftOptions.trace);
+  const store = createPageStore(config, directory.path, fatal);
+  const machine = new SqlStateMachine({
+    clock: nodeClock,
+    store,
+    openPageFile: async (path) => ({
+      ...timed(await openPageFile(disk.disk, directory.path, path, fatal), nodeClock),
+      rescue,
+    }),
+    limits: machineLimits(config),
+    // The server keeps running: it still votes and keeps the log, which the other servers may need.
+    onStopped: (reason) => logger.error({ reason }, 'this server serves no databases any more'),
+    onDeleted: () => raft.wantSnapshot(),
+    wallClockMs: () => Date.now(),
+    trace: trace.sql,
+  });
+  const place = new PlaceInCluster(identity, directory, logger);
+  const raft: RaftThread = new RaftThread(raftOptions, { machine, onTransition, logger, fatal });
+  machine.proposeTo(raft.proposer);
+  const members = () => raft.consensus.latest.configuration.servers;
+  const scrub = new Scrub({
+    directory: directory.path,
+    intervalMs: config.scrubInterval,
+    repairs: new Repairs({
+      findPage: (page) => findPage({ dial, members, self: identity.id }, page),
+      repair: (damage, page) => raft.repair(damage, page),
+      logger,
+    }),
+    clock: nodeClock,
+    logger,
+  });
+  access.changes.add(updatePeerTls);
+  tls?.changes.add(updatePeerTls);
+  let hasWithdrawn = false;
+  return { store, machine, raft, place, scrub, trace, log: log?.port2 };
+
+  function onTransition(transition: Transition): void {
+    const { configuration, contradiction } = transition;
+    access.lockout.exemptMembers(configuration.servers.map(({ address }) => address));
+    place.changed(transition);
+    deps.onTransition?.(transition);
+    if (contradiction === undefined || hasWithdrawn) return;
+    hasWithdrawn = true;
+    machine.stop(contradictionText(contradiction));
+    markContradiction(directory, contradiction).then(deps.onContradiction, fatal);
+  }
+
+  function rescue(checksum: number): Uint8Array | undefined {
+    const page = raft.rescue(checksum);
+    if (page !== undefined) scrub.hurry();
+    return page;
+  }
+
+  function updatePeerTls(): void {
+    const peerTls = peerTlsOptions(tls, access);
+    if (peerTls !== undefined) raft.useTls(peerTls);
+  }
+}
+
+/** Ends the Raft thread, and closes the files of the pages. */
+export async function stopReplication({ place, raft, store }: Replication): Promise<void> {
+  await raft.stop();
+  store.memory.filed?.closeAtEnd();
+  await place.written();
+}

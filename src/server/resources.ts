@@ -1,0 +1,97 @@
+import type { Dial } from '../../packages/client/src/socket.ts';
+import { withNewAddress } from '../cluster/forming/own-entry.ts';
+import { getCertificate } from '../cluster/members/get-certificate.ts';
+import { establishIdentity } from '../cluster/members/identity.ts';
+import { checkOwnAddress } from '../cluster/members/own-address.ts';
+import { type PortProtection, protectPort } from '../cluster/members/port-protection.ts';
+import { Listener } from '../frontends/dqlite/listener.ts';
+import { connectTo } from '../native/endpoints.ts';
+import { ClientAccess } from '../security/access/client-access.ts';
+import type { HttpTls } from '../security/tls/http-tls.ts';
+import { openHttpTls, openTls } from '../security/tls/open-tls.ts';
+import type { ServerTls } from '../security/tls/server-tls.ts';
+import type { Identity } from '../storage/directory/app-files.ts';
+import { DataDirectory } from '../storage/directory/directory.ts';
+import { type OpenedDisk, openDiskFor } from '../storage/disk/open-disk.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+
+/** The files and ports that a server holds on its machine, and the identity that follows from them. */
+export interface Resources {
+  readonly access: ClientAccess;
+  readonly directory: DataDirectory;
+  readonly disk: OpenedDisk;
+  readonly identity: Identity;
+  readonly listener: Listener;
+  /** Listens on the address of --http, if there is one. */
+  readonly httpListener: Listener;
+  readonly protection: PortProtection;
+  /** Undefined: this server has no certificate. */
+  readonly tls: ServerTls | undefined;
+  /** Undefined: the address of --http has no certificate of its own. */
+  readonly httpTls: HttpTls | undefined;
+  /** Connects to other servers. */
+  readonly dial: Dial;
+}
+
+/** Locks the data directory, reads the certificates, finds out who this server is, and checks that it may and can listen on its address. */
+export async function openResources(deps: DaemonDependencies): Promise<Resources> {
+  const { logger } = deps;
+  const access = await ClientAccess.open(deps.config, logger);
+  const directory = await DataDirectory.open(deps.config.dataDir);
+  const listening = { lockout: access.lockout, logger, maxConnections: deps.config.maxConnections };
+  const listener = new Listener(listening);
+  const httpListener = new Listener(listening);
+  let tls: ServerTls | undefined;
+  let httpTls: HttpTls | undefined;
+  try {
+    const disk = await openDiskFor(directory.path, deps.config.diskBackend);
+    logger.info(
+      { backend: disk.backend, reason: disk.reason },
+      'the log is written with this backend',
+    );
+    const config = await withNewAddress(deps.config, (await directory.identity())?.address);
+    await getCertificate(config, listener, logger);
+    tls = await openTls(config, access.audit, logger);
+    httpTls = await openHttpTls(config, access.audit, logger);
+    const protect = (address: string, isNew: boolean) =>
+      protectPort({ config, listen: config.listen ?? address, directory, isNew, logger });
+    let protection: PortProtection | undefined;
+    // Other servers will know the address, so it cannot change later. First make sure that this server can use it.
+    const identity = await establishIdentity(config, directory, disk.disk, async (address) => {
+      await checkOwnAddress(address, config.listen);
+      protection = await protect(address, true);
+      await listener.open(config.listen ?? address);
+    });
+    protection ??= await protect(identity.address, false);
+    const dial = tls?.dial ?? connectTo;
+    return {
+      access,
+      directory,
+      disk,
+      identity,
+      listener,
+      httpListener,
+      protection,
+      tls,
+      httpTls,
+      dial,
+    };
+  } catch (error) {
+    await closePorts({ access, listener, httpListener, tls, httpTls });
+    await directory.close();
+    throw error;
+  }
+}
+
+/** Closes all connections, and stops watching the files that say who may connect. */
+export async function closePorts(
+  resources: Pick<Resources, 'access' | 'httpListener' | 'httpTls' | 'listener' | 'tls'>,
+): Promise<void> {
+  const { access, httpListener, httpTls, listener, tls } = resources;
+  listener.stopAccepting();
+  httpListener.stopAccepting();
+  access.close();
+  tls?.close();
+  httpTls?.close();
+  await Promise.all([listener.closeConnections(), httpListener.closeConnections()]);
+}
