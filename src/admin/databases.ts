@@ -2,8 +2,10 @@ import { DatabaseConnection } from '../../packages/client/src/database-connectio
 import { ClientError } from '../../packages/client/src/errors.ts';
 import { errorTable, Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { problemOfSetting, withDefaults } from '../protocol/database-settings.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { type ListedDatabase, listDatabases } from './database-list.ts';
+import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
 import { loadFile } from './load.ts';
 import { integerOf, LockedDatabase } from './locked-database.ts';
@@ -66,6 +68,22 @@ export class Databases {
     });
   }
 
+  /** The settings of a database. */
+  async settings(name: string): Promise<Settings> {
+    const settings = await askForSettings(this.#leader, name);
+    if (settings === undefined) throw doesNotExist(name);
+    return settings;
+  }
+
+  /** Changes a setting of a database, in the whole cluster. Returns all its settings. */
+  async set(database: string, name: string, value: string): Promise<Settings> {
+    const problem = problemOfSetting(name, value);
+    if (problem !== undefined) throw new UsageError(problem);
+    const settings = await askForSettings(this.#leader, database, { name, value });
+    if (settings === undefined) throw doesNotExist(database);
+    return settings;
+  }
+
   /** Makes a new database with every write that was acknowledged before. */
   async copy(from: string, to: string, onProgress: CopyProgress): Promise<void> {
     await this.#leader.repeating(async () => {
@@ -75,7 +93,7 @@ export class Databases {
   }
 
   /**
-   * Gives a database another name: copies and deletes it under its write lock. When the lock is lost in between, the copy is deleted instead. If
+   * Gives a database another name: copies it with its settings, and deletes it, under its write lock. When the lock is lost in between, the copy is deleted instead. If
    * this process ends in between, both stay.
    */
   async rename(from: string, to: string, onProgress: CopyProgress): Promise<void> {
@@ -86,6 +104,7 @@ export class Databases {
       try {
         await LockedDatabase.with(this.#leader, from, async (locked) => {
           content = await this.#copy(from, to, onProgress);
+          await this.#copySettings(from, to);
           await locked.markDeleted();
           isCommitting = true;
           await locked.commit();
@@ -129,7 +148,7 @@ export class Databases {
 
   async #existing(name: string): Promise<ListedDatabase> {
     const found = await this.#find(name);
-    if (found === undefined) throw new NoSuchDatabase(`there is no database "${name}"`);
+    if (found === undefined) throw doesNotExist(name);
     return found;
   }
 
@@ -171,6 +190,17 @@ export class Databases {
     }
   }
 
+  async #copySettings(from: string, to: string): Promise<void> {
+    const defaults: Settings = withDefaults(new Map());
+    const settings = await this.settings(from).catch((error: unknown) => {
+      if (error instanceof SettingsUnknown) return defaults;
+      throw error;
+    });
+    for (const [name, value] of Object.entries(settings)) {
+      if (value !== defaults[name]) await askForSettings(this.#leader, to, { name, value });
+    }
+  }
+
   /** Deletes a database if it has this content. False: the database has another one, or the cluster does not answer. */
   #dropUnchanged(name: string, content: bigint): Promise<boolean> {
     const attempt = async (locked: LockedDatabase): Promise<boolean> => {
@@ -184,6 +214,10 @@ export class Databases {
       .repeating(() => LockedDatabase.with(this.#leader, name, attempt))
       .catch(() => false);
   }
+}
+
+function doesNotExist(name: string): UsageError {
+  return new NoSuchDatabase(`there is no database "${name}"`);
 }
 
 function existsAlready(name: string): UsageError {

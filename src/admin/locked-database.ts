@@ -23,7 +23,7 @@ export class LockedDatabase {
     return leader.withConnection(async (connection) => {
       const database = await DatabaseConnection.open(connection, name, leader.signal);
       const locked = new LockedDatabase(leader, name, database);
-      await database.exec('BEGIN IMMEDIATE', [], leader.signal);
+      await database.exec('BEGIN EXCLUSIVE', [], leader.signal);
       // The server answers BEGIN before the writes ahead of it are committed, and a row only afterwards.
       await locked.schemaCookie();
       locked.#keepAlive();

@@ -201,6 +201,16 @@ const ownErrors = {
     message: 'a database needs a name other than "" and ":memory:"',
     doc: 'OPEN with a name that SQLite uses for temporary databases. These cannot be replicated.',
   },
+  reservedDatabaseName: {
+    wire: 14,
+    message: 'this name is reserved for the settings of databases',
+    doc: 'OPEN of `.dqlited-settings`.',
+  },
+  badSetting: {
+    wire: 1,
+    message: 'no such setting or value',
+    doc: 'CHANGE_SETTING with one that this server does not know.',
+  },
   databaseNameTooLong: {
     wire: 14,
     message: 'the name of a database has 504 bytes at most',
@@ -255,6 +265,11 @@ const ownErrors = {
     wire: 23,
     message: 'NAME may not change the cluster',
     doc: 'ADD, ASSIGN, REMOVE, TRANSFER or WEIGHT from a client that is neither `admin` nor `server` in the access file.',
+  },
+  mayNotChangeSettings: {
+    wire: 23,
+    message: 'NAME may not change the settings of a database: only administrators may',
+    doc: 'CHANGE_SETTING from such a client.',
   },
   mayNotSpeakRaft: {
     wire: 23,

@@ -47,6 +47,7 @@ const listSchema = extensionSchema + 1;
 const checkedDumpSchema = extensionSchema + 2;
 /** The same for DESCRIBE. */
 const pageSchema = extensionSchema + 1;
+const settingsSchema = extensionSchema + 2;
 
 /** What a server adds to CONNECT. Older versions send only the name of the cluster, or that and the id. */
 interface MeantServer {
@@ -307,6 +308,18 @@ export const requestTable = {
     schemas: [pageSchema],
     doc: 'Asks a server for a page of a database, as it has it at present. Another server asks this when its own disk has lost the page, and knows the right one by its checksum. The format is 0, as in INQUIRE. Only dqlited has this request.',
     fields: { format: uint64, filename: nameText, number: count64 },
+  },
+  settings: {
+    type: 18,
+    schemas: [settingsSchema],
+    doc: 'Asks the leader for the settings of a database. The format is 0, as in INQUIRE. Only dqlited has this request.',
+    fields: { format: uint64, filename: nameText },
+  },
+  changeSetting: {
+    type: 18,
+    schemas: [settingsSchema + 1],
+    doc: 'The same, after it has changed one of them. Only dqlited has this request.',
+    fields: { format: uint64, filename: nameText, name: text, value: text },
   },
   weight: {
     type: 19,

@@ -214,6 +214,12 @@ export const responseTable = {
     doc: 'Answers PAGE. Without content: this server does not have the page.',
     fields: { content: blob },
   },
+  settings: {
+    type: 10,
+    schemas: [extensionSchema + 2],
+    doc: 'Answers SETTINGS and CHANGE_SETTING.',
+    fields: { settings: listOf(structOf({ name: text, value: text })) },
+  },
 } as const;
 
 /**

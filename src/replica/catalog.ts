@@ -1,5 +1,6 @@
 import type { Index } from '../base/ids.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { settingsDatabase } from '../protocol/database-settings.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import { Replica } from './replica.ts';
@@ -24,6 +25,11 @@ export class Catalog {
     return this.#replicas;
   }
 
+  /** The databases that clients and operators see: all but that of the settings. */
+  visible(): ReadonlyMap<string, Replica> {
+    return new Map([...this.#replicas].filter(([name]) => name !== settingsDatabase));
+  }
+
   /** The databases that belong into a snapshot. */
   get replicated(): Database[] {
     const replicas = [...this.#replicas.values()].filter(({ replicated }) => replicated);
@@ -34,7 +40,7 @@ export class Catalog {
   get mayCreate(): boolean {
     const { maxDatabases } = this.#deps.limits;
     if (this.#replicas.size <= maxDatabases) return true;
-    return [...this.#replicas.values()].filter(({ written }) => written).length < maxDatabases;
+    return [...this.visible().values()].filter(({ written }) => written).length < maxDatabases;
   }
 
   /** The database with this name. Creates it if there is none. @param replicated see `Replica.replicated`, for a new one */

@@ -2,6 +2,7 @@ import { WireError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { counted, type TraceLine } from '../base/trace.ts';
 import { type CommandOf, decodeCommand } from '../protocol/commands.ts';
+import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { decodePartHead, type PagesInLog } from '../protocol/part-in-log.ts';
 import { describePlace } from '../raft/describe.ts';
@@ -76,7 +77,9 @@ export class RemoteEntries {
     }
     this.finish();
     this.#arriving = undefined;
-    const changes = commits.needsEachEntry(name) ? undefined : replica.mergedChanges(pages);
+    // Settings decide how the very next entry is applied.
+    const standsAlone = name === settingsDatabase || commits.needsEachEntry(name);
+    const changes = standsAlone ? undefined : replica.mergedChanges(pages);
     if (changes !== undefined) {
       this.#gathered = { replica, changes, index, timeMs };
       return;

@@ -8,6 +8,7 @@ import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { Applier } from './applier.ts';
 import { Catalog } from './catalog.ts';
 import { CommitStream, type Commits } from './commit-stream.ts';
+import { DatabaseSettings } from './database-settings.ts';
 import { DeletedData } from './deleted-data.ts';
 import { freeInLaterTurns } from './free-in-later-turns.ts';
 import { Leadership, type LeadershipListener } from './leadership.ts';
@@ -23,6 +24,7 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
  * entries, `Restorer` the snapshots, and `Leadership` knows who may execute SQL.
  */
 export class SqlStateMachine implements StateMachine {
+  readonly settings: DatabaseSettings = new DatabaseSettings(this);
   readonly #deps: StateMachineDependencies;
   readonly #commits = new CommitStream();
   readonly #marks = new SnapshotMarks();
@@ -143,6 +145,11 @@ export class SqlStateMachine implements StateMachine {
     return this.#catalog.replicas;
   }
 
+  /** The same without the database of the settings. */
+  visibleReplicas(): ReadonlyMap<string, Replica> {
+    return this.#catalog.visible();
+  }
+
   /** Whether clients may write to another new database: see `maxDatabases`. */
   get mayCreate(): boolean {
     return this.#catalog.mayCreate;
@@ -169,7 +176,9 @@ export class SqlStateMachine implements StateMachine {
    * in the trace. `encoded`: the command, if another thread has made it.
    */
   submit(transaction: SpeculativeTransaction, by?: string, encoded?: Uint8Array): void {
+    this.settings.beforeProposal(transaction);
     this.#applier.own.submit(transaction, by, encoded);
+    this.settings.afterProposal(transaction);
   }
 
   apply(entries: readonly Applied[]): void {

@@ -225,7 +225,7 @@ export class ServerOperations implements Operations {
   async databases(): Promise<DatabaseStatus[]> {
     const { gateway } = this.#modules;
     const { machine } = this.#modules.replication;
-    return Array.from(machine.replicas, ([name, replica]) => ({
+    return Array.from(machine.visibleReplicas(), ([name, replica]) => ({
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
       sizeBytes: replica.database.committedPageCount * PAGE_BYTES,
@@ -293,7 +293,7 @@ export class ServerOperations implements Operations {
       archive: archive(),
       scrub: scrub.status,
       connections: listener.connectionCount,
-      databases: [...machine.replicas.keys()].map(textOfName),
+      databases: [...machine.visibleReplicas().keys()].map(textOfName),
       longestTurns: { main: this.#turns.longest, raft: node.longestTurn },
       statements: gateway.runningStatements().slice(0, 100),
       servers: members,

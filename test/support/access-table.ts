@@ -93,6 +93,14 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('shop'), uint64(1)]), 129),
     allowed: ['server'],
   },
+  'settings shop': {
+    send: frame(18, Buffer.concat([uint64(0), text('shop')]), 130),
+    allowed: readers,
+  },
+  changeSetting: {
+    send: frame(18, Buffer.concat([uint64(0), text('shop'), text('changes'), text('off')]), 131),
+    allowed: operators,
+  },
   weight: { send: request.weight(4), allowed: operators },
   logIn: {
     send: frame(1, Buffer.concat([text('user'), text('password')]), 129),

@@ -2,22 +2,28 @@ import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { signalOf } from '../../../packages/client/src/deadline.ts';
 import type { ListedDatabase } from '../../admin/database-list.ts';
+import type { Settings } from '../../admin/database-settings.ts';
 import { type CopyProgress, Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
+import { databaseSettingTable } from '../../protocol/database-settings.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
 
 const READ_TIMEOUT_MS = 10_000;
+const SET_TIMEOUT_MS = 30_000;
 const CHANGE_TIMEOUT_MS = 3_600_000;
 
 /** Adds `dqlited database ...`: commands for whole databases. */
 export function addDatabaseCommands(program: Command, terminal: Terminal): void {
-  const group = program.command('database').description('list, copy, rename and drop databases');
+  const group = program
+    .command('database')
+    .description('list, copy, rename and drop databases, and change their settings');
   addList(group, terminal);
+  addSettings(group, terminal);
   withServers(group.command('drop'), CHANGE_TIMEOUT_MS)
     .description('delete a database with everything in it')
     .argument('<name>', 'the database')
@@ -59,6 +65,46 @@ function addList(group: Command, terminal: Terminal): void {
       const listed = await databases(options).list();
       await print(terminal, options.json ? `${toJson(listed.map(asJson))}\n` : tableOf(listed));
     });
+}
+
+function addSettings(group: Command, terminal: Terminal): void {
+  withJson(withServers(group.command('get'), READ_TIMEOUT_MS))
+    .description('show the settings of a database')
+    .argument('<name>', 'the database')
+    .argument('[setting]', 'show only the value of this one')
+    .action(
+      async (
+        name: string,
+        setting: string | undefined,
+        options: ServersOptions & { readonly json?: boolean },
+      ) => {
+        const all = await databases(options).settings(name);
+        await print(terminal, textOfSettings(all, setting, options.json === true));
+      },
+    );
+  const help = Object.entries(databaseSettingTable).map(
+    ([setting, { doc, values }]) => `  ${`${setting} ${values.join('|')}`.padEnd(33)}${doc}`,
+  );
+  withServers(group.command('set'), SET_TIMEOUT_MS)
+    .description('change a setting of a database, in the whole cluster')
+    .argument('<name>', 'the database')
+    .argument('<setting>', 'see below')
+    .argument('<value>', 'its new value')
+    .addHelpText('after', `\nSettings (the first value is the default):\n${help.join('\n')}`)
+    .action(async (name: string, setting: string, value: string, options: ServersOptions) => {
+      await databases(options).set(name, setting, value);
+      say(terminal, `${name} has ${setting} ${value} now`);
+    });
+}
+
+function textOfSettings(all: Settings, only: string | undefined, asJson: boolean): string {
+  if (only === undefined) {
+    return asJson ? `${toJson(all)}\n` : textTable(['SETTING', 'VALUE'], Object.entries(all));
+  }
+  if (!Object.hasOwn(all, only)) {
+    throw new UsageError(`a database has the settings ${Object.keys(all).join(' and ')}`);
+  }
+  return `${asJson ? toJson(all[only]) : all[only]}\n`;
 }
 
 function asJson({ name, sizeBytes, tables, writtenMs }: ListedDatabase) {

@@ -46,20 +46,11 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
     leavesName: true,
     needs: 'admin',
     async handle(exchange) {
-      const { identity, names, response, sender } = exchange;
+      const { identity, names, sender } = exchange;
       const database = checkedName(names.name ?? '');
       const copy = names.copy && checkedName(names.copy);
       await refuseOptions(exchange);
-      const ended = new AbortController();
-      const timer = setTimeout(() => ended.abort(), TIMEOUT_MS).unref();
-      response.once('close', () => ended.abort());
-      try {
-        await work(databasesFor(exchange, ended.signal, deps), database, copy ?? '');
-      } catch (error) {
-        throw told(error);
-      } finally {
-        clearTimeout(timer);
-      }
+      await withDatabases(exchange, deps, (databases) => work(databases, database, copy ?? ''));
       const who = { name: identity.name, proof: identity.proof, client: sender?.address };
       deps.audit.record('database changed', { ...who, kind, database, copy });
       exchange.json({});
@@ -71,14 +62,63 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
       databases.copy(name, copy, () => {}),
     ),
     change('drop', 'DELETE', '', (databases, name) => databases.drop(name)),
+    ...settingsRoutes(deps),
   ];
+}
+
+/** Both routes answer with all settings of the database. The leader tells its auditor of a change. */
+function settingsRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
+  const place = {
+    path: '/v1/namespaces/:name/settings',
+    leavesName: true,
+    needs: 'admin',
+  } as const;
+  const show = async (exchange: Exchange): Promise<void> => {
+    const name = checkedName(exchange.names.name ?? '');
+    exchange.json(await withDatabases(exchange, deps, (databases) => databases.settings(name)));
+  };
+  const change = async (exchange: Exchange): Promise<void> => {
+    const name = checkedName(exchange.names.name ?? '');
+    const [first, ...others] = Object.entries(await bodyOf(exchange));
+    const [setting = '', value] = first ?? [];
+    if (typeof value !== 'string' || others.length > 0) {
+      throw malformed('send one setting, such as {"changes":"on"}');
+    }
+    const set = (databases: Databases) => databases.set(name, setting, value);
+    exchange.json(await withDatabases(exchange, deps, set));
+  };
+  return [
+    { ...place, method: 'GET', handle: show },
+    { ...place, method: 'POST', handle: change },
+  ];
+}
+
+async function withDatabases<T>(
+  exchange: Exchange,
+  deps: DatabaseRoutesDependencies,
+  work: (databases: Databases) => Promise<T>,
+): Promise<T> {
+  const ended = new AbortController();
+  const timer = setTimeout(() => ended.abort(), TIMEOUT_MS).unref();
+  exchange.response.once('close', () => ended.abort());
+  try {
+    return await work(databasesFor(exchange, ended.signal, deps));
+  } catch (error) {
+    throw told(error);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+async function bodyOf(exchange: Exchange): Promise<ReturnType<typeof fieldsOf>> {
+  const body = Buffer.from(await exchange.shortText());
+  if (body.length === 0) return {};
+  return fieldsOf((await parseJson(body, exchange.memory)) ?? {}, 'the body');
 }
 
 /** libSQL's server has options such as `dump_url` and `jwt_key`. To ignore one would report success for something that did not happen. */
 async function refuseOptions(exchange: Exchange): Promise<void> {
-  const body = Buffer.from(await exchange.shortText());
-  if (body.length === 0) return;
-  const options = fieldsOf((await parseJson(body, exchange.memory)) ?? {}, 'the body');
+  const options = await bodyOf(exchange);
   const given = Object.keys(options).find(
     (name) => options[name] !== null && options[name] !== false,
   );

@@ -105,6 +105,7 @@ const needs: {
   open: 'database',
   dump: 'database',
   checkedDump: 'database',
+  settings: 'database',
   prepare: 'sql',
   exec: 'sql',
   query: 'sql',
@@ -122,6 +123,7 @@ const needs: {
   forceRemove: 'cluster',
   transfer: 'cluster',
   weight: 'cluster',
+  changeSetting: 'cluster',
   // The request can propose to found a cluster.
   inquire: 'cluster',
   connect: 'raft',
@@ -148,7 +150,8 @@ export function checkRequest(identity: Identity, request: Request): void {
     throw DqliteError.refusal(identity.proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
   }
   if (need === 'cluster' && !rights.changesCluster) {
-    throw DqliteError.refusal('mayNotChangeCluster', name);
+    const isSetting = request.kind === 'changeSetting';
+    throw DqliteError.refusal(isSetting ? 'mayNotChangeSettings' : 'mayNotChangeCluster', name);
   }
   if (need === 'raft' && !rights.speaksRaft) throw DqliteError.refusal('mayNotSpeakRaft', name);
   if (need === 'database') checkDatabase(identity, 'filename' in request ? request.filename : '');
@@ -163,7 +166,7 @@ export function checkDatabase({ name, rights }: Identity, database: string): voi
 /** The errors of clients that may not do what they want. */
 export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
   ...(['mayNotEnter', 'tokenEnded', 'mayNotOpen', 'mayOnlyRead'] as const),
-  ...(['mayNotChangeCluster', 'mayNotSpeakRaft'] as const),
+  ...(['mayNotChangeCluster', 'mayNotChangeSettings', 'mayNotSpeakRaft'] as const),
 ]);
 
 /** The name of a client that may not write to this database. Undefined: it may. */

@@ -36,6 +36,7 @@ import { load } from './load.ts';
 import { query, querySql } from './query.ts';
 import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
+import { changeSetting, settings } from './settings.ts';
 import { finalize, prepare } from './statements.ts';
 
 /**
@@ -82,6 +83,8 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   describe,
   inquire,
   page,
+  settings,
+  changeSetting,
   weight,
 };
 

@@ -18,7 +18,7 @@ export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
   const withTables = format === formatWithTables;
   const databases = [];
   let sliceBeganAt = clock.now();
-  for (const name of [...machine.replicas.keys()]) {
+  for (const name of machine.visibleReplicas().keys()) {
     if (clock.now() - sliceBeganAt > timeSliceMs) {
       yield* session.task.pause((waiter) => waitForTurn(clock, waiter), undefined);
       sliceBeganAt = clock.now();

@@ -6,6 +6,7 @@ import type { ArchivePlace } from '../../archive/place.ts';
 import { type Restored, restore } from '../../archive/restore.ts';
 import { patienceMs, type Wish } from '../../archive/restore-plan.ts';
 import { UsageError } from '../../base/errors.ts';
+import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createFolder } from '../../storage/disk/create-folder.ts';
@@ -27,9 +28,11 @@ export async function restoreToFile(
 ): Promise<Restored> {
   const path = await targetOf(file);
   return withRestored(dirname(path), request, async (files, restored) => {
-    const found = files.existing.get(nameOfText(database));
+    const { existing } = files;
+    existing.delete(settingsDatabase);
+    const found = existing.get(nameOfText(database));
     if (found === undefined) {
-      const names = [...files.existing.keys()].map(textOfName).join(', ') || 'none';
+      const names = [...existing.keys()].map(textOfName).join(', ') || 'none';
       throw new UsageError(
         `there was no database "${database}" at that moment; there were: ${names}`,
       );

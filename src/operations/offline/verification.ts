@@ -8,6 +8,7 @@ import { type Restored, restorePlanned } from '../../archive/restore.ts';
 import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
 import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';
 import { Failure } from '../../base/errors.ts';
+import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 
@@ -68,6 +69,7 @@ async function verifyTimeline(
           `the database "${textOfName(name)}" in the archive fails SQLite's integrity check: ${damage}`,
         );
       }
+      if (name === settingsDatabase) continue;
       databases.push({ name: textOfName(name), pages: file.pageCount });
     }
     return { ...restored, compared, alone: snapshots.length - compared, databases };

@@ -1,0 +1,126 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { decodeCommand } from '../../src/protocol/commands.ts';
+import { pagesOfSettings, readSettings } from '../../src/replica/settings-file.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { sqlite } from '../support/native-sqlite.ts';
+import { frame, request, text, uint64 } from '../support/wire.ts';
+import { type Client, Harness, show } from './harness.ts';
+
+const defaults = { transactions: 'locking', changes: false };
+const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
+
+const change = (...texts: string[]) =>
+  frame(18, Buffer.concat([uint64(0), ...texts.map((one) => text(one))]), 131);
+
+/** A leader with the database `app`, whose feed is on. */
+async function leaderWithSetting(options = {}): Promise<{ harness: Harness; client: Client }> {
+  const harness = new Harness(options);
+  const client = await harness.open('app');
+  await client.exec('CREATE TABLE t(x)');
+  client.send(change('app', 'changes', 'on'));
+  await client.expect('settings');
+  return { harness, client };
+}
+
+t.test('native SQLite finds every row of the file, at each depth of its tree', async (t) => {
+  const file = join(await temporaryDirectory(t), 'settings.db');
+  // Seven rows with such a name fill a page.
+  const nameOf = (i: number) => `\xc3\xa9${i}`.padEnd(504, '.');
+  for (const count of [0, 1, 7, 8, 2100, 2101, 5000]) {
+    const rows = new Map(
+      Array.from({ length: count }, (_, i) => [nameOf(i), new Map([['changes', 'on']])]),
+    );
+    const pages = pagesOfSettings(rows);
+    writeFileSync(file, Buffer.concat(pages));
+    const found = sqlite(
+      file,
+      'PRAGMA integrity_check',
+      'PRAGMA user_version',
+      "SELECT count(DISTINCT database) FROM settings WHERE database LIKE 'é%' AND name = 'changes' AND value = 'on'",
+    );
+    t.equal(found, `ok\n1\n${count}\n`);
+    t.strictSame([...readSettings((page) => pages[page - 1]).keys()], [...rows.keys()]);
+  }
+});
+
+t.test('a setting holds, and is acknowledged, when its entry is committed', async (t) => {
+  const { harness, client } = await leaderWithSetting();
+  const { consensus, machine } = harness;
+  consensus.committing = false;
+  client.send(change('app', 'transactions', 'concurrent'));
+  const second = harness.connect();
+  second.send(change('app', 'transactions', 'concurrent'));
+  t.strictSame([await client.next(), await second.next()], [undefined, undefined]);
+  t.strictSame(machine.settings.of('app'), { transactions: 'locking', changes: true });
+  consensus.commit();
+  await Promise.all([client.expect('settings'), second.expect('settings')]);
+  t.strictSame(machine.settings.of('app'), { transactions: 'concurrent', changes: true });
+
+  client.send(change('app', 'changes', 'off'));
+  await harness.settle();
+  consensus.loseLeadership();
+  t.match(show(await client.next()), /^failure 10506/);
+  t.equal(machine.settings.of('app').changes, true);
+});
+
+t.test('a follower has the settings of each entry, also within one batch', async (t) => {
+  const { harness, client } = await leaderWithSetting();
+  client.send(change('app', 'changes', 'off'), change('app', 'transactions', 'concurrent'));
+  await harness.settle();
+  const follower = new Harness({ following: true });
+  const seen = [];
+  // The state machine asks for the next entry when it has applied the one before.
+  function* entries() {
+    for (const command of harness.consensus.proposed) {
+      yield follower.consensus.entry(command, undefined);
+      const { changes, transactions } = follower.machine.settings.of('app');
+      seen.push(`${transactions} ${changes}`);
+    }
+  }
+  follower.machine.apply(entries());
+  t.strictSame(seen, ['locking false', 'locking true', 'locking false', 'concurrent false']);
+});
+
+t.test('a new database does not inherit the settings of a dropped one', async (t) => {
+  for (const removalIsLost of [false, true]) {
+    const { harness, client } = await leaderWithSetting();
+    const { consensus, machine } = harness;
+    consensus.committing = false;
+    await client.exec(drop);
+    const names = consensus.proposed.slice(-2).map((command) => decodeCommand(command).name);
+    t.strictSame(names, ['app', '.dqlited-settings']);
+    const late = harness.connect();
+    late.send(change('app', 'transactions', 'concurrent'));
+    t.match(show(await late.next()), /^failure 1002/, 'too late for a setting');
+    consensus.commit(removalIsLost ? 1 : 2);
+    t.strictSame(machine.settings.of('app'), defaults);
+    consensus.loseLeadership();
+    consensus.lead();
+    await (await harness.open('app')).exec('CREATE TABLE u(x)');
+    while (consensus.waiting.length > 0) {
+      consensus.commit(1);
+      t.strictSame(machine.settings.of('app'), defaults);
+    }
+    t.ok(machine.replicas.get('app')?.replicated);
+  }
+});
+
+t.test('clients cannot reach the database of the settings, and it takes no place', async (t) => {
+  const { harness } = await leaderWithSetting({ machineLimits: { maxDatabases: 2 } });
+  const refusals = [
+    [request.open('.dqlited-settings'), /^failure 14 this name is reserved/],
+    [request.dump('.dqlited-settings'), /^failure 1002/],
+    [change('.dqlited-settings', 'changes', 'on'), /^failure 1002/],
+    [change('nothing', 'changes', 'on'), /^failure 1002/],
+    [change('app', 'changes', 'perhaps'), /^failure 1 .*changes is off or on/],
+    [change('app', 'constructor', 'on'), /^failure 1 .*transactions and changes/],
+  ];
+  for (const [message, refusal] of refusals) {
+    const client = harness.connect();
+    client.send(message);
+    t.match(show(await client.next()), refusal);
+  }
+  t.match(await (await harness.open('second')).exec('CREATE TABLE t(x)'), /^result/);
+});
