@@ -101,26 +101,26 @@ export const requestTable = {
   newestEntry: {
     type: 0,
     schemas: [extensionSchema],
-    doc: 'Asks the leader which entry of the log it has applied last. Another server asks this before it answers reads. The leader first proves that it leads. Only dqlited has this request.',
+    doc: 'Asks the leader which entry of the log it has applied last. Another server asks this before it answers reads. The leader first proves that it leads.',
     fields: { unused: uint64 },
   },
   client: { type: 1, schemas: [0], doc: 'Registers a client id.', fields: { id: uint64 } },
   actFor: {
     type: 1,
     schemas: [extensionSchema],
-    doc: 'Sent by another server, before OPEN: the requests that follow are those of this user, whose name it has checked. Only dqlited has this request.',
+    doc: 'Sent by another server, before OPEN: the requests that follow are those of this user, whose name it has checked.',
     fields: { user: text },
   },
   actForToken: {
     type: 1,
     schemas: [loginSchema + 1],
-    doc: 'Like `actFor`, for a client with a signed token: `grant` is JSON with its rights and their end. A server that does not know this request refuses it, so the client gets no rights there. Only dqlited has this request.',
+    doc: 'Like `actFor`, for a client with a signed token: `grant` is JSON with its rights and their end. A server that does not know this request refuses it, so the client gets no rights there.',
     fields: { grant: text },
   },
   logIn: {
     type: 1,
     schemas: [loginSchema],
-    doc: 'Sent before OPEN by a client without a certificate: the name and the password of a user, or an empty name and a signed token. Only dqlited has this request.',
+    doc: 'Sent before OPEN by a client without a certificate: the name and the password of a user, or an empty name and a signed token.',
     fields: { user: text, password: text },
   },
   open: {
@@ -132,13 +132,13 @@ export const requestTable = {
   accept: {
     type: 3,
     schemas: [extensionSchema],
-    doc: 'Says how new the data must be that later requests read on a server that follows: they see everything that was acknowledged more than `maxStalenessMs` milliseconds ago, and the entry `atLeast` of the log. With 0 for both, as at the beginning, they see everything that was acknowledged before them. Only dqlited has this request.',
+    doc: 'Says how new the data must be that later requests read on a server that follows: they see everything that was acknowledged more than `maxStalenessMs` milliseconds ago, and the entry `atLeast` of the log. With 0 for both, as at the beginning, they see everything that was acknowledged before them.',
     fields: { maxStalenessMs: count64, atLeast: count64 },
   },
   setCounts: {
     type: 3,
     schemas: [extensionSchema + 1],
-    doc: 'Sets what `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it gives a session to another client. Only dqlited has this request.',
+    doc: 'Sets what `changes()`, `total_changes()` and `last_insert_rowid()` return. A server sends it when it gives a session to another client.',
     fields: { changes: int64, totalChanges: int64, lastInsertRowid: int64 },
   },
   prepare: {
@@ -150,13 +150,13 @@ export const requestTable = {
   inspect: {
     type: 4,
     schemas: [extensionSchema],
-    doc: 'Compiles the first statement of a text, and tells its parameters and columns. Keeps nothing. Only dqlited has this request.',
+    doc: 'Compiles the first statement of a text, and tells its parameters and columns. Keeps nothing.',
     fields: { database: uint64, sql: onlySql },
   },
   script: {
     type: 4,
     schemas: [scriptSchema],
-    doc: 'Runs the statements of a text in order, until one fails or some time has passed. They return no rows and have no parameters. Only dqlited has this request. With two statements C servers refuse it, whatever their version.',
+    doc: 'Runs the statements of a text in order, until one fails or some time has passed. They return no rows and have no parameters. With two statements C servers refuse it, whatever their version.',
     fields: { database: uint64, sql: onlySql },
   },
   exec: {
@@ -192,7 +192,7 @@ export const requestTable = {
   run: {
     type: 9,
     schemas: [extensionSchema],
-    doc: 'Runs the only statement of a text and returns its rows, then its counts and the state of the session. Only dqlited has this request.',
+    doc: 'Runs the only statement of a text and returns its rows, then its counts and the state of the session.',
     fields: { database: uint64, sql: textBytes, parameters },
   },
   interrupt: {
@@ -216,7 +216,7 @@ export const requestTable = {
   join: {
     type: 12,
     schemas: [extensionSchema],
-    doc: 'Sent by a server that wants to be a member with this id and address. A member that had the address before, and has lost its data, is replaced. A member with this id gets the new address. Only dqlited has this request.',
+    doc: 'Sent by a server that wants to be a member with this id and address. A member that had the address before, and has lost its data, is replaced. A member with this id gets the new address.',
     fields: { id: uint64, address: text },
   },
   assign: {
@@ -228,7 +228,7 @@ export const requestTable = {
   forceAssign: {
     type: 13,
     schemas: [extensionSchema],
-    doc: 'Changes the role of a server, even if too few voters would be left to commit writes. Only dqlited has this request.',
+    doc: 'Changes the role of a server, even if too few voters would be left to commit writes.',
     fields: { id: uint64, role: uint64 },
   },
   remove: {
@@ -240,7 +240,7 @@ export const requestTable = {
   forceRemove: {
     type: 14,
     schemas: [extensionSchema],
-    doc: 'Removes a server, even if too few voters would be left to commit writes. Only dqlited has this request.',
+    doc: 'Removes a server, even if too few voters would be left to commit writes.',
     fields: { id: uint64 },
   },
   dump: {
@@ -252,7 +252,7 @@ export const requestTable = {
   load: {
     type: 15,
     schemas: [extensionSchema],
-    doc: 'Sends pages of an SQLite file, from page `first` on. With the last of its `pageCount` pages, the file replaces the content of the database, in one transaction. `digest` is that of all pages so far (`src/protocol/pages-digest.ts`): the server refuses pages with another one. With `onlyNew` 1 it refuses a database that exists. Only dqlited has this request.',
+    doc: 'Sends pages of an SQLite file, from page `first` on. With the last of its `pageCount` pages, the file replaces the content of the database, in one transaction. `digest` is that of all pages so far (`src/protocol/pages-digest.ts`): the server refuses pages with another one. With `onlyNew` 1 it refuses a database that exists.',
     fields: {
       database: uint64,
       first: count64,
@@ -264,13 +264,13 @@ export const requestTable = {
   checkedDump: {
     type: 15,
     schemas: [checkedDumpSchema],
-    doc: 'Like DUMP, with a digest of the pages. Only dqlited has this request.',
+    doc: 'Like DUMP, with a digest of the pages.',
     fields: { filename: dumpedName },
   },
   list: {
     type: 15,
     schemas: [listSchema],
-    doc: 'Lists the databases that this server has and the client may read: with the number of their tables for format 2, without it for format 1. Only dqlited has this request.',
+    doc: 'Lists the databases that this server has and the client may read: with the number of their tables for format 2, without it for format 1.',
     fields: { format: uint64 },
   },
   cluster: {
@@ -282,7 +282,7 @@ export const requestTable = {
   logs: {
     type: 16,
     schemas: [extensionSchema],
-    doc: 'Asks the leader how far the log of each member is behind. The format is 1. Only dqlited has this request.',
+    doc: 'Asks the leader how far the log of each member is behind. The format is 1.',
     fields: { format: uint64 },
   },
   transfer: {
@@ -300,25 +300,25 @@ export const requestTable = {
   inquire: {
     type: 18,
     schemas: [extensionSchema],
-    doc: 'Asks a server who it is, and to which cluster it belongs. The format is 0, so that a C server, which ignores the schema, answers it like DESCRIBE. `proposal` is empty, or proposes to found a cluster: see `src/protocol/report.ts`. Only dqlited has this request.',
+    doc: 'Asks a server who it is, and to which cluster it belongs. The format is 0, so that a C server, which ignores the schema, answers it like DESCRIBE. `proposal` is empty, or proposes to found a cluster: see `src/protocol/report.ts`.',
     fields: { format: uint64, proposal: text },
   },
   page: {
     type: 18,
     schemas: [pageSchema],
-    doc: 'Asks a server for a page of a database, as it has it at present. Another server asks this when its own disk has lost the page, and knows the right one by its checksum. The format is 0, as in INQUIRE. Only dqlited has this request.',
+    doc: 'Asks a server for a page of a database, as it has it at present. Another server asks this when its own disk has lost the page, and knows the right one by its checksum. The format is 0, as in INQUIRE.',
     fields: { format: uint64, filename: nameText, number: count64 },
   },
   settings: {
     type: 18,
     schemas: [settingsSchema],
-    doc: 'Asks the leader for the settings of a database. The format is 0, as in INQUIRE. Only dqlited has this request.',
+    doc: 'Asks the leader for the settings of a database. The format is 0, as in INQUIRE.',
     fields: { format: uint64, filename: nameText },
   },
   changeSetting: {
     type: 18,
     schemas: [settingsSchema + 1],
-    doc: 'The same, after it has changed one of them. Only dqlited has this request.',
+    doc: 'The same, after it has changed one of them.',
     fields: { format: uint64, filename: nameText, name: text, value: text },
   },
   weight: {
