@@ -15,7 +15,7 @@ export const databaseSettingTable = {
 
 export type DatabaseSettingName = keyof typeof databaseSettingTable;
 
-export const databaseSettingNames = Object.keys(databaseSettingTable) as DatabaseSettingName[];
+const databaseSettingNames = Object.keys(databaseSettingTable) as DatabaseSettingName[];
 
 /** The value of each setting of one database, as an operator writes it. */
 export type DatabaseSettingValues = {
