@@ -112,13 +112,19 @@ const code = ['src', 'packages', 'test', 'scripts', 'bench']
   .flatMap(filesUnder)
   .filter((path) => /\.(tsx?|mjs)$/.test(path));
 
+/** The files of the repository that a file imports. */
+function importsOf(path: string): string[] {
+  return [...read(path).matchAll(/(?:from|import) '(\.[^']+)'/g)].map(([, target = '']) =>
+    relative(root, resolve(root, dirname(path), target)),
+  );
+}
+
 t.test('each module imports only what the table allows', (t) => {
   const wrong: string[] = [];
   for (const path of sources) {
     const module = moduleOf(path);
     if (module === undefined) continue;
-    for (const [, target = ''] of read(path).matchAll(/(?:from|import) '(\.[^']+)'/g)) {
-      const to = relative(root, resolve(root, dirname(path), target));
+    for (const to of importsOf(path)) {
       const other: string | undefined = /^(src|packages)\//.test(to) ? moduleOf(to) : module;
       const allowed =
         other === module || (other !== undefined && mayImport[module]?.includes(other) === true);
@@ -138,6 +144,26 @@ t.test('no modules import each other in a circle', (t) => {
     done.add(module);
   };
   for (const module of Object.keys(mayImport)) follow(module, []);
+  t.end();
+});
+
+/** Folders whose files still import each other in a circle. */
+const knownCircles = ['src/protocol/', 'src/raft/', 'src/sql/', 'src/vfs/'];
+
+t.test('no files import each other in a circle, not even types', (t) => {
+  const circles: string[] = [];
+  const done = new Set<string>();
+  const follow = (path: string, way: readonly string[]): void => {
+    if (way.includes(path)) circles.push([...way.slice(way.indexOf(path)), path].join(' -> '));
+    if (done.has(path)) return;
+    done.add(path);
+    for (const next of importsOf(path)) follow(next, [...way, path]);
+  };
+  for (const path of sources) follow(path, []);
+  t.strictSame(
+    circles.filter((circle) => !knownCircles.some((folder) => circle.startsWith(folder))),
+    [],
+  );
   t.end();
 });
 

@@ -1,5 +1,4 @@
 import type { Index, Instant } from '../base/ids.ts';
-import type { ArchiveWriterDependencies } from './archive-writer.ts';
 import { type Chain, emptyChain } from './chain.ts';
 import { continuityOf } from './continuity.ts';
 import {
@@ -11,6 +10,7 @@ import {
 } from './names.ts';
 import { Damage } from './packing.ts';
 import type { Timeline, TimelineCause, TimelineEnd, TimelineStart } from './timeline.ts';
+import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
 
 /** Where a server writes. */

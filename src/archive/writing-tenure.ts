@@ -1,11 +1,11 @@
 import { Failure } from '../base/errors.ts';
 import type { Index, Instant } from '../base/ids.ts';
-import type { ArchiveWriterDependencies } from './archive-writer.ts';
 import { DigestUpload } from './digest-upload.ts';
 import { type CollectorPace, LogCollector, type PackedPiece } from './log-collector.ts';
 import { PieceMerger } from './piece-merger.ts';
 import { SnapshotUpload } from './snapshot-upload.ts';
 import type { TenurePlan } from './tenure-plan.ts';
+import type { ArchiveWriterDependencies } from './writer-dependencies.ts';
 import type { Proof } from './writer-lease.ts';
 
 /** Pieces that wait for the archive may take this much memory. Then the log is read no further. */

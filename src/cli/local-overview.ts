@@ -1,7 +1,8 @@
 import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import type { ServerId } from '../base/ids.ts';
 import { connectTo } from '../native/endpoints.ts';
-import { type ClusterOverview, overviewOf } from '../operations/observe/overview.ts';
+import type { ClusterOverview } from '../operations/observe/cluster-overview.ts';
+import { overviewOf } from '../operations/observe/overview.ts';
 import type { Status } from '../operations/observe/status.ts';
 import type { Server } from '../protocol/log.ts';
 import type { Report } from '../protocol/report.ts';

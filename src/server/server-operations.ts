@@ -5,17 +5,18 @@ import type { RaftThreadStatus } from '../cluster/raft-thread/thread-messages.ts
 import type { Gateway } from '../gateway/gateway.ts';
 import type { Subscriptions } from '../live/subscriptions.ts';
 import { system } from '../native/system.ts';
+import type { ClusterOverview } from '../operations/observe/cluster-overview.ts';
 import { type Health, healthOf } from '../operations/observe/health.ts';
 import type { LiveSettings, SettingStatus } from '../operations/observe/live-settings.ts';
+import type { Load } from '../operations/observe/load.ts';
 import { LoadHistory, type LoadMoment } from '../operations/observe/load-history.ts';
 import type {
   ClientStatus,
   DatabaseStatus,
   Killed,
-  Load,
   Operations,
 } from '../operations/observe/operations.ts';
-import { type ClusterOverview, overviewOf } from '../operations/observe/overview.ts';
+import { overviewOf } from '../operations/observe/overview.ts';
 import type { LogEntry } from '../operations/observe/server-log.ts';
 import type { SlowStatements, SlowText } from '../operations/observe/slow-statements.ts';
 import type { ArchiveStatus, Status } from '../operations/observe/status.ts';

@@ -1,6 +1,9 @@
 import t from 'tap';
+import type {
+  ClusterOverview,
+  MemberOverview,
+} from '../../src/operations/observe/cluster-overview.ts';
 import { nextRestart } from '../../src/operations/observe/next-restart.ts';
-import type { ClusterOverview, MemberOverview } from '../../src/operations/observe/overview.ts';
 
 const address = (id: number): string => `10.0.0.${id}:9001`;
 

@@ -2,8 +2,7 @@ import { firstZero } from '../../../src/protocol/kinds.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { declaredValueOf } from './declared-types.ts';
 import { ClientError } from './errors.ts';
-import type { Result } from './statement.ts';
-import type { ColumnValue, Parameter, Reading } from './values.ts';
+import type { ColumnValue, Parameter, Reading, Result } from './values.ts';
 
 /** Converts a parameter for the protocol. @throws ClientError `misuse` when a statement cannot have this parameter */
 export function toWire(parameter: Parameter): Value {

@@ -26,6 +26,6 @@ export type {
 export type { ReservedSession } from './reserved-session.ts';
 export type { Row, Rows } from './rows.ts';
 export { type Sql, type SqlPart, sql } from './sql.ts';
-export type { Result, RunResult, Statement } from './statement.ts';
+export type { RunResult, Statement } from './statement.ts';
 export type { Transaction } from './transaction.ts';
-export type { ColumnValue, Integers, Parameter, Parameters } from './values.ts';
+export type { ColumnValue, Integers, Parameter, Parameters, Result } from './values.ts';

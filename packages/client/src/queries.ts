@@ -7,8 +7,8 @@ import type { CallOptions } from './options.ts';
 import { type BoundSql, bound } from './parameters.ts';
 import { named, type Row, Rows, tableOf } from './rows.ts';
 import type { Sql } from './sql.ts';
-import type { Result, RunResult, Statement } from './statement.ts';
-import type { Parameters, Reading } from './values.ts';
+import type { RunResult, Statement } from './statement.ts';
+import type { Parameters, Reading, Result } from './values.ts';
 
 /** How servers refuse a statement of `exec` that returns rows. */
 const ROWS_YIELDED = 'rows yielded';

@@ -2,7 +2,7 @@ import { connect, type OnReadOpts, type Socket } from 'node:net';
 import { type Endpoint, parseAddress } from '../../../src/base/address.ts';
 import { errorOfSignal } from './deadline.ts';
 import { ClientError } from './errors.ts';
-import { readyEventOf, tlsProblemOf } from './tls.ts';
+import { tlsProblemOf } from './tls-errors.ts';
 
 /**
  * Starts to connect a socket to a server. The socket emits `error`, or `connect` when it is ready, or `secureConnect` if it speaks
@@ -150,4 +150,9 @@ export function connectionError(address: string, cause: NodeJS.ErrnoException): 
   const refusal = refusals[cause.code ?? ''];
   const message = `connection to ${address}: ${refusal ?? cause.message}`;
   return new ClientError('connection', message, { retryable: refusal !== undefined, cause });
+}
+
+/** The event with which a socket tells that it is ready. */
+export function readyEventOf(socket: object): 'connect' | 'secureConnect' {
+  return 'encrypted' in socket ? 'secureConnect' : 'connect';
 }

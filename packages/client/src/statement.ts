@@ -1,18 +1,11 @@
 import type { CallOptions } from './options.ts';
 import type { Row, Rows } from './rows.ts';
-import type { ColumnValue, Parameters } from './values.ts';
+import type { ColumnValue, Parameters, Result } from './values.ts';
 
 /** A statement that the server compiles only once for each connection. */
 export interface Statement<T extends object = Row> {
   exec(parameters?: Parameters, options?: CallOptions): Promise<Result>;
   query(parameters?: Parameters, options?: CallOptions): Rows<T>;
-}
-
-/** The result of a statement that returns no rows. */
-export interface Result {
-  /** The rowid of the last row that this connection has inserted. See `sqlite3_last_insert_rowid` of SQLite. */
-  readonly lastInsertId: number | bigint;
-  readonly rowsAffected: number;
 }
 
 /** The result of any statement. */

@@ -25,3 +25,10 @@ export interface Reading {
 
 /** The values of a statement: a list for `?`, or an object for `:name`, `@name` and `$name`. */
 export type Parameters = readonly Parameter[] | { readonly [name: string]: Parameter };
+
+/** The result of a statement that returns no rows. */
+export interface Result {
+  /** The rowid of the last row that this connection has inserted. See `sqlite3_last_insert_rowid` of SQLite. */
+  readonly lastInsertId: number | bigint;
+  readonly rowsAffected: number;
+}

@@ -2,22 +2,15 @@ import type { ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ask, type Viewer } from './api.ts';
 import { Notice } from './components/notice.tsx';
-import { type Live, useLive } from './live.ts';
+import { useLive } from './live.ts';
 import { Activity } from './pages/activity.tsx';
 import { Databases } from './pages/databases.tsx';
 import { Members } from './pages/members.tsx';
 import { Overview } from './pages/overview.tsx';
+import type { PageProps } from './pages/page-props.ts';
 import { Server } from './pages/server.tsx';
 import { Sql } from './pages/sql.tsx';
 import { stateOf } from './state.ts';
-
-/** What every page gets. */
-export interface PageProps {
-  readonly live: Live;
-  readonly viewer: Viewer;
-  /** The parts of the address behind the name of the page. */
-  readonly rest: readonly string[];
-}
 
 const pages: { readonly [name: string]: { title: string; page: ComponentType<PageProps> } } = {
   '': { title: 'Overview', page: Overview },

@@ -11,7 +11,7 @@ import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
 import { runShell } from '../sql/shell.ts';
-import { isShellCommand, runShellCommand } from '../sql/shell-commands.ts';
+import { isShellCommand, runShellCommand, shellScript } from '../sql/shell-commands.ts';
 import { ShellOutput } from '../sql/shell-output.ts';
 import { ShellSession } from '../sql/shell-session.ts';
 import { SqlRunner } from '../sql-runner.ts';
@@ -72,12 +72,12 @@ Examples:
 /** Runs the arguments, or else stdin. @throws Failure when writes are left without a COMMIT */
 async function runScripts(session: ShellSession, words: readonly string[]): Promise<void> {
   const { runner, terminal } = session;
-  if (words.length === 0) await session.runScript(scriptFrom(terminal));
+  if (words.length === 0) await shellScript(session).read(scriptFrom(terminal));
   else if (!areScripts(words)) await runShellCommand(words, session);
   else {
     for (const script of words) {
       if (script.includes('\ufffd')) say(terminal, LOST_BYTES);
-      if (!session.hasQuit) await session.runScript([script]);
+      if (!session.hasQuit) await shellScript(session).read([script]);
     }
   }
   if (!runner.inTransaction) return;

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { Failure } from '../../base/errors.ts';
-import type { Load } from '../../operations/observe/operations.ts';
+import type { Load } from '../../operations/observe/load.ts';
 import { CTRL_C, readKeys } from '../keys.ts';
 import { askLocalServer, type LocalServerOptions, withLocalServer } from '../local-server.ts';
 import { print, type Terminal } from '../output/terminal.ts';

@@ -1,5 +1,5 @@
 import { escaped } from '../../base/terminal-text.ts';
-import type { ClusterOverview, MemberOverview } from '../../operations/observe/overview.ts';
+import type { ClusterOverview, MemberOverview } from '../../operations/observe/cluster-overview.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 

@@ -1,6 +1,7 @@
 import { counted } from '../../base/trace.ts';
+import type { Load } from '../../operations/observe/load.ts';
 import { type RequestRates, ratesBetween } from '../../operations/observe/load-rates.ts';
-import type { ClientStatus, Load } from '../../operations/observe/operations.ts';
+import type { ClientStatus } from '../../operations/observe/operations.ts';
 import type { Status } from '../../operations/observe/status.ts';
 import { sessionsTable } from '../commands/sessions.ts';
 import { duration } from '../duration.ts';

@@ -4,7 +4,6 @@ import { isExpected, UsageError } from '../../base/errors.ts';
 import { say } from '../output/terminal.ts';
 import { type Chunks, scriptBytes } from './script-encoding.ts';
 import { type ScriptItem, ScriptReader, type Statement } from './script-reader.ts';
-import { runShellCommand } from './shell-commands.ts';
 import type { ShellSession } from './shell-session.ts';
 
 /** A request has a text of this length at most, or one statement. */
@@ -18,13 +17,15 @@ const SQLITE_CONSTRAINT_FOREIGNKEY = 787;
  */
 export class Script {
   readonly #session: ShellSession;
+  readonly #runCommand: (line: string) => Promise<void>;
   /** The file for messages. Undefined: the script has no name. */
   readonly #file: string | undefined;
   /** The open transaction was begun before this script. */
   #isInOuterTransaction: boolean;
   #hasToldOfEncoding = false;
 
-  constructor(session: ShellSession, file?: string) {
+  constructor(session: ShellSession, runCommand: (line: string) => Promise<void>, file?: string) {
+    this.#runCommand = runCommand;
     this.#session = session;
     this.#file = file;
     this.#isInOuterTransaction = session.runner.inTransaction;
@@ -119,7 +120,7 @@ export class Script {
   async #runOne(item: ScriptItem): Promise<void> {
     try {
       if ('sql' in item) await this.#session.run(item);
-      else await runShellCommand(item.command, this.#session);
+      else await this.#runCommand(item.command);
     } catch (error) {
       throw this.#located(error, item.line, item.line);
     } finally {

@@ -9,6 +9,7 @@ import { isOneOf } from '../../formats/sql-names.ts';
 import { memberTable } from '../output/cluster-output.ts';
 import { printDump } from './dump-command.ts';
 import { lineModes } from './line-modes.ts';
+import { Script } from './script.ts';
 import type { Mode } from './shell-output.ts';
 import type { ShellSession } from './shell-session.ts';
 
@@ -212,6 +213,11 @@ export async function runShellCommand(
   }
 }
 
+/** A script that may have commands of the shell between its statements. @param file its name for messages */
+export function shellScript(session: ShellSession, file?: string): Script {
+  return new Script(session, (line) => runShellCommand(line, session), file);
+}
+
 /** Whether a text begins with a command of the shell. */
 export function isShellCommand(text: string): boolean {
   return text.startsWith('.') && commandNamed(wordsOf(text)[0] ?? '') !== undefined;
@@ -274,7 +280,7 @@ async function readScript(session: ShellSession, file: string): Promise<void> {
   if (session.openFiles.includes(path)) throw new UsageError(`${file} reads itself`);
   session.openFiles.push(path);
   try {
-    await session.runScript(chunksOf(path, file), file);
+    await shellScript(session, file).read(chunksOf(path, file));
   } finally {
     session.openFiles.pop();
   }

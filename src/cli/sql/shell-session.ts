@@ -5,8 +5,6 @@ import { UsageError } from '../../base/errors.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import type { ServersOptions } from '../shared-options.ts';
 import type { SentStatement, SqlRunner } from '../sql-runner.ts';
-import { Script } from './script.ts';
-import type { Chunks } from './script-encoding.ts';
 import type { ShellOutput } from './shell-output.ts';
 
 /** The state of one `dqlited sql`, which its statements and commands share. */
@@ -41,11 +39,6 @@ export class ShellSession {
     if (file.startsWith('|')) throw new UsageError('the shell starts no programs: name a file');
     const home = this.terminal.environment.HOME ?? homedir();
     return file.startsWith('~/') ? join(home, file.slice(2)) : file;
-  }
-
-  /** Runs a script while it is being read. @param file its name for messages */
-  runScript(chunks: Chunks, file?: string): Promise<void> {
-    return new Script(this, file).read(chunks);
   }
 
   /** Runs one statement and prints its rows. */

@@ -5,8 +5,8 @@ import { createInterface, type Interface } from 'node:readline';
 import { escaped } from '../../base/terminal-text.ts';
 import { explain } from '../failure.ts';
 import { say, type Terminal } from '../output/terminal.ts';
-import { Script } from './script.ts';
 import { ScriptReader } from './script-reader.ts';
+import { shellScript } from './shell-commands.ts';
 import type { ShellSession } from './shell-session.ts';
 
 const HISTORY_LINES = 1000;
@@ -77,7 +77,7 @@ class Shell {
     try {
       const items = this.#statements.push(Buffer.from(`${line}\n`));
       // The lines of the shell have no numbers.
-      await new Script(this.#session).run(items.map((item) => ({ ...item, line: 1 })));
+      await shellScript(this.#session).run(items.map((item) => ({ ...item, line: 1 })));
     } catch (error) {
       this.#statements = new ScriptReader();
       const { line } = explain(error, this.#terminal.environment);

@@ -7,9 +7,11 @@ import { parseJson } from './body/json.ts';
 import { readBody } from './body/read-body.ts';
 import type { HeldMemory } from './held-memory.ts';
 import type { Sender } from './login.ts';
-import type { Names } from './route.ts';
 import { endTogether } from './together.ts';
 import { untilRead } from './until-read.ts';
+
+/** The texts in a path, by the names that the route gives them. */
+export type Names = { readonly [name: string]: string | undefined };
 
 const noParameters = new URLSearchParams();
 

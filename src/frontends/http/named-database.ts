@@ -6,9 +6,9 @@ import type { Identity } from '../../gateway/ports/access.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import type { Opening } from '../../sessions/idle-sessions.ts';
+import type { Names } from './exchange.ts';
 import { HttpError, malformed } from './http-error.ts';
 import { hostNameOf } from './origin.ts';
-import type { Names } from './route.ts';
 
 /**
  * The database that a request names: by its path, else by a header, else by its host. Undefined: by none of them.

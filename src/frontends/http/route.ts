@@ -1,4 +1,4 @@
-import type { Exchange } from './exchange.ts';
+import type { Exchange, Names } from './exchange.ts';
 
 /** The methods that routes can have. HEAD is answered like GET, without the body. */
 export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
@@ -37,9 +37,6 @@ export interface Match<R extends Place = Route> {
   readonly route: R;
   readonly names: Names;
 }
-
-/** The texts in a path, by the names that the route gives them. */
-export type Names = { readonly [name: string]: string | undefined };
 
 interface Row<R> {
   readonly route: R;

@@ -1,8 +1,9 @@
 import { IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Identity } from '../../gateway/ports/access.ts';
+import type { Names } from './exchange.ts';
 import type { HttpError } from './http-error.ts';
-import type { Names, Place } from './route.ts';
+import type { Place } from './route.ts';
 
 /** A request for a WebSocket, from no foreign web page. The client has not logged in yet. */
 export interface Upgrade {

@@ -1,6 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { ArchiveProgress, ArchiveWriterDependencies } from '../../archive/archive-writer.ts';
+import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
+import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
 
 /** What the archive thread is started with. */

@@ -1,5 +1,5 @@
 import { majority } from '../../raft/quorum.ts';
-import type { ClusterOverview, MemberOverview } from './overview.ts';
+import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 
 /**
  * What the operator of a cluster does next, the most urgent first. Empty when all is well.

@@ -1,5 +1,5 @@
+import type { Load } from './load.ts';
 import { type LoadRates, ratesBetween } from './load-rates.ts';
-import type { Load } from './operations.ts';
 
 /** The load of some seconds. */
 export type LoadMoment = {

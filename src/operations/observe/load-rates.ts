@@ -1,6 +1,6 @@
 import type { HistogramCounts } from '../../base/histogram.ts';
 import type { PhaseTimes } from '../../gateway/ports/request-times.ts';
-import type { Load } from './operations.ts';
+import type { Load } from './load.ts';
 
 /** Requests of one kind between two readings. */
 export interface RequestRates {

@@ -1,4 +1,4 @@
-import type { ClusterOverview, MemberOverview } from './overview.ts';
+import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 
 /** Whether a server can be restarted now, for example with a new version, while the cluster goes on. */
 export type NextRestart = {

@@ -1,11 +1,11 @@
-import type { HistogramCounts } from '../../base/histogram.ts';
-import type { DatabaseUse, PhaseTimes } from '../../gateway/ports/request-times.ts';
+import type { DatabaseUse } from '../../gateway/ports/request-times.ts';
 import type { Interruption, SessionStatus } from '../../gateway/ports/session-status.ts';
 import type { InvitationMade, InvitationRequest } from '../../security/certificates/invitations.ts';
+import type { ClusterOverview } from './cluster-overview.ts';
 import type { Health } from './health.ts';
 import type { SettingStatus } from './live-settings.ts';
+import type { Load } from './load.ts';
 import type { LoadMoment } from './load-history.ts';
-import type { ClusterOverview } from './overview.ts';
 import type { LogEntry } from './server-log.ts';
 import type { SlowText } from './slow-statements.ts';
 import type { Status } from './status.ts';
@@ -57,22 +57,6 @@ export type Killed = Interruption | 'subscription';
 /** For each kind of subscription: how many are open, and how many lines were sent. */
 export type SubscriptionCounts = {
   readonly [kind in 'changes' | 'live']: { readonly open: number; readonly lines: number };
-};
-
-/** What a server has done since its start. Two of these give the load between them. */
-export type Load = {
-  /** Milliseconds since the start of the server. */
-  readonly at: number;
-  readonly reads: HistogramCounts;
-  readonly writes: HistogramCounts;
-  readonly phases: PhaseTimes;
-  readonly failures: number;
-  /** Milliseconds in which the main thread did not wait for events. */
-  readonly busyMs: number;
-  /** Milliseconds of processor time of all threads. */
-  readonly processorMs: number;
-  readonly residentBytes: number;
-  readonly requestsUnderWay: number;
 };
 
 /** A database, and its use since the start of the server. */

@@ -1,5 +1,6 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
-import { dialWithTls, refusesTls, type TlsDialSettings } from '../../../packages/client/src/tls.ts';
+import { dialWithTls, type TlsDialSettings } from '../../../packages/client/src/tls.ts';
+import { refusesTls } from '../../../packages/client/src/tls-errors.ts';
 import { connectTo } from '../../native/endpoints.ts';
 import type { TlsCredentials } from './credentials.ts';
 

@@ -1,12 +1,12 @@
 import { useState } from 'preact/hooks';
 import { order, RequestFailed, type Session, type SlowText } from '../api.ts';
-import type { PageProps } from '../app.tsx';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { clock, counted, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { runSql, textOf } from '../sql.ts';
+import type { PageProps } from './page-props.ts';
 
 /** What an operator is asked before the work of a client is ended. */
 const questions = {

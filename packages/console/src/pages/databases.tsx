@@ -1,11 +1,11 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { Database } from '../api.ts';
-import type { PageProps } from '../app.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { bytes, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { quoted, runSql, textOf } from '../sql.ts';
+import type { PageProps } from './page-props.ts';
 
 /** More rows than this make the page slow, which is drawn again every two seconds. */
 const MAX_ROWS = 200;

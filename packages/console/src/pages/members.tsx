@@ -1,12 +1,12 @@
 import { useState } from 'preact/hooks';
 import { type Member, order, type Status } from '../api.ts';
-import type { PageProps } from '../app.tsx';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { number, time } from '../format.ts';
 import { nameOf } from '../server-names.ts';
 import { troubleOf } from '../state.ts';
+import type { PageProps } from './page-props.ts';
 
 interface Change {
   readonly title: string;

@@ -1,10 +1,10 @@
 import type { LogEntry } from '../api.ts';
-import type { PageProps } from '../app.tsx';
 import { Chart } from '../components/chart.tsx';
 import { ClusterPicture } from '../components/cluster-picture.tsx';
 import { bytes, clock, details, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { stateOf } from '../state.ts';
+import type { PageProps } from './page-props.ts';
 
 /** How the cluster is now, and what it does. */
 export function Overview({ live }: PageProps) {

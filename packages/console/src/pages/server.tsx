@@ -1,11 +1,11 @@
 import { useState } from 'preact/hooks';
 import { type LogEntry, order, type Setting } from '../api.ts';
-import type { PageProps } from '../app.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { clock, details } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { hasShortId } from '../server-names.ts';
+import type { PageProps } from './page-props.ts';
 
 /** The log and the settings of this server. */
 export function Server({ live: { status }, viewer }: PageProps) {

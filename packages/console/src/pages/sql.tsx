@@ -2,12 +2,12 @@ import type { SQLNamespace } from '@codemirror/lang-sql';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { firstKeyword } from '../../../../src/base/sql-kinds.ts';
 import { statementSpans } from '../../../../src/base/sql-statements.ts';
-import type { PageProps } from '../app.tsx';
 import { Editor } from '../components/editor.tsx';
 import { Notice } from '../components/notice.tsx';
 import { ResultTable } from '../components/result-table.tsx';
 import { time } from '../format.ts';
 import { quoted, type Result, runSql, ScriptStopped, textOf } from '../sql.ts';
+import type { PageProps } from './page-props.ts';
 
 interface Statement {
   readonly sql: string;
