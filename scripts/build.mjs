@@ -8,7 +8,6 @@ import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildAmazon } from './amazon.mjs';
-import { keepConstants } from './constants.mjs';
 import { buildPrograms } from './programs.mjs';
 
 /** A file with such a name is started as a thread or as a process. In dist/js/ it is a file of the same name. */
@@ -86,7 +85,6 @@ export async function compile(root, out) {
       minifyWhitespace: true,
     }),
   ]);
-  await keepConstants(out);
   const present = Object.entries(programs).filter(([, path]) => existsSync(join(root, path)));
   const { banner: _, ...options } = files;
   const inputs = results.flatMap(({ metafile }) => Object.keys(metafile.inputs));

@@ -5,7 +5,6 @@
 import { copyFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { build, transform } from 'esbuild';
-import { withConstants } from './constants.mjs';
 
 /** In a part, the names on the right are parameters of its function. */
 const define = { 'import.meta.url': 'partUrl', 'import.meta.dirname': 'partFolder' };
@@ -71,8 +70,7 @@ const inAscii = (code) =>
 const partName = (name) => name.replace(/\.js(?=$|\.map$)/, '.cjs');
 
 /** Turns an ES module of esbuild into a function. Each line keeps its number. */
-async function asPart(text, { exports, imports }) {
-  const code = await withConstants(text);
+async function asPart(code, { exports, imports }) {
   const found = { imports: 0, exports: [] };
   const before = [];
   const takeOut = (statement, replacement) => {

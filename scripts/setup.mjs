@@ -108,7 +108,7 @@ function installedAsLocked(root, lockText) {
 }
 
 /** The scripts that compile src/. */
-const builders = ['amazon.mjs', 'build.mjs', 'constants.mjs', 'load-program.cjs', 'programs.mjs'];
+const builders = ['amazon.mjs', 'build.mjs', 'load-program.cjs', 'programs.mjs'];
 
 /** dist/js/ is src/ translated to JavaScript. */
 function build(root) {
