@@ -43,7 +43,6 @@ export function createGateway(
     identify: access.identifyUser,
     logIn: access.logIn,
     identifyGrant: access.identifyGrant,
-    longWork: sql.longWork,
     onSlowStatement: (statement) => {
       slowStatements.add(statement);
       logger.warn({ ...statement }, 'slow statement');

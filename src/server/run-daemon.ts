@@ -4,7 +4,6 @@ import { createLogger } from '../operations/observe/logging.ts';
 import type { Config } from '../operations/settings/config.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
-import { lowerThreadsOfV8 } from '../runtime/process/prompt-threads.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
 import { collectEarly, keepYoungHeapSmall } from '../runtime/process/small-heap.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
@@ -38,7 +37,6 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
     keepYoungHeapSmall();
     collectEarly(releaseFreeMemory);
   }
-  lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
   logNodeWarnings(logger);
   const fatal = (error: unknown): void => {

@@ -1,10 +1,8 @@
 import { availableParallelism } from 'node:os';
-import type { LongWork } from '../gateway/ports/long-work.ts';
 import type { Config } from '../operations/settings/config.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { sqlThreadCreator } from '../runtime/sql-threads/create-sql-thread.ts';
 import { compileEngine, loadEngine } from '../runtime/sql-threads/engine-loader.ts';
-import { MainThreadPriority } from '../runtime/sql-threads/main-thread-priority.ts';
 import type { Engine } from '../sql/engine.ts';
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { ThreadPool } from '../sql/thread/thread-pool.ts';
@@ -21,8 +19,6 @@ export interface StartedSql {
   readonly createEngine: () => Engine;
   /** Run long statements. */
   readonly threads: ThreadPool;
-  /** Undefined: the main thread keeps its priority. */
-  readonly longWork: LongWork | undefined;
 }
 
 /**
@@ -35,21 +31,18 @@ export function startSql(
   store: PageStore,
   directory: string,
 ): StartedSql {
-  const { config, isEmbedded, logger } = deps;
+  const { config, logger } = deps;
   const compiled = compileEngine(config.engine);
   const limits = engineLimits(config);
-  const longWork = isEmbedded === true ? undefined : new MainThreadPriority();
   const createEngine = loadEngine(compiled, limits);
   const engine = createEngine();
   return {
     engine,
     createEngine,
-    longWork,
     threads: new ThreadPool({
       createThread: sqlThreadCreator(
         { engine: compiled, limits, pageLimits: store.limits, directory },
         logger,
-        longWork,
       ),
       clock: nodeClock,
       store,

@@ -14,7 +14,6 @@ import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
 import { collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { keepNodeWarnings, logNodeWarnings } from '../../runtime/process/node-warnings.ts';
-import { wakeSoon } from '../../runtime/process/prompt-threads.ts';
 import { randomFromSystem } from '../../runtime/process/raft-random.ts';
 import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { watchTurns } from '../../runtime/process/turn-watch.ts';
@@ -284,7 +283,6 @@ class RaftWorker {
 
 /** The main thread sends the data when it has read its settings. Meanwhile this thread has loaded its program. */
 async function run(parent: MessagePort, { data: port }: RaftProgramData): Promise<void> {
-  wakeSoon();
   keepNodeWarnings();
   // The snapshots need it before the log can be read. Who waits for it gets the error.
   loadHashing().catch(() => {});

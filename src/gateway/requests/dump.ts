@@ -44,14 +44,13 @@ export function* checkedDump(session: Session, { filename }: RequestOf<'checkedD
 }
 
 function* sendFiles(session: Session, filename: string, digest: PagesDigest | undefined): Steps {
-  const { longWork, machine } = session.shared;
+  const { machine } = session.shared;
   if (machine.restoring) throw DqliteError.of('busy');
   const replica = filename === settingsDatabase ? undefined : machine.replicas.get(filename);
   // A client has only opened such a database. DUMP sends an empty one then, as C servers do.
   const isMissing = replica?.replicated === false && digest !== undefined;
   if (replica === undefined || isMissing) throw DqliteError.of('databaseNotFound');
   const image = replica.database.pinCommitted();
-  longWork?.begin(image);
   try {
     writeHead(session, filename, image, digest !== undefined);
     yield* sendPages(session, image, digest);
@@ -60,7 +59,6 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
     if (error instanceof DqliteError) session.end();
     else throw error;
   } finally {
-    longWork?.end(image);
     image.release();
   }
   writeTail(session, filename);

@@ -8,7 +8,6 @@ import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import type { Grant } from '../ports/grant.ts';
 import type { SessionLimits } from '../ports/limits.ts';
-import type { LongWork } from '../ports/long-work.ts';
 import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
 import type { SlowStatement } from '../ports/slow-statement.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
@@ -38,8 +37,6 @@ export interface SharedDependencies {
   readonly clientMemory: ClientMemory;
   /** Undefined: the main thread runs all statements to their end. */
   readonly sqlThreads?: SqlThreads | undefined;
-  /** Hears when a session sends a whole database. */
-  readonly longWork?: LongWork | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
   readonly onSlowStatement: (statement: SlowStatement) => void;
   /** Called for a table that was dropped without the actions of foreign keys, because a tool rebuilds it. */
@@ -74,7 +71,6 @@ export class Shared {
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
   readonly sqlThreads: SqlThreads | undefined;
-  readonly longWork: LongWork | undefined;
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onTableRebuilt: SharedDependencies['onTableRebuilt'];
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
@@ -106,7 +102,6 @@ export class Shared {
     this.engine = deps.engine;
     this.clientMemory = deps.clientMemory;
     this.sqlThreads = deps.sqlThreads;
-    this.longWork = deps.longWork;
     this.onSlowStatement = deps.onSlowStatement;
     this.onTableRebuilt = deps.onTableRebuilt;
     this.onAudit = deps.onAudit;

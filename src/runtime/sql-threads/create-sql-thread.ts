@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
-import type { LongWork } from '../../gateway/ports/long-work.ts';
 import { system } from '../../native/system.ts';
 import type { FromSqlThread, Job } from '../../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../../sql/thread/thread-pool.ts';
@@ -22,7 +21,6 @@ const STACK_MIB = 4;
 export function sqlThreadCreator(
   data: Omit<SqlThreadData, 'turn'>,
   logger: Logger,
-  longWork: LongWork | undefined,
 ): CreateSqlThread {
   const program = isSource
     ? new URL('./sql-worker.ts', import.meta.url)
@@ -44,16 +42,12 @@ export function sqlThreadCreator(
     worker.once('message', () => {
       worker.on('message', (message: FromSqlThread | number) => {
         if (typeof message === 'number') events.cannotRead(message);
-        else {
-          if (message.type !== 'rows') longWork?.end(worker);
-          events.heard(message);
-        }
+        else events.heard(message);
       });
       events.ready();
     });
     worker.on('error', (error) => logger.error({ err: error }, 'an SQL thread has failed'));
     worker.on('exit', () => {
-      longWork?.end(worker);
       endUse(temporaryUse);
       events.ended();
     });
@@ -61,7 +55,6 @@ export function sqlThreadCreator(
     return {
       // The values of parameters may be long. They move to the thread without another copy.
       post: (message) => {
-        if (message.type === 'run') longWork?.begin(worker);
         worker.postMessage(message, message.type === 'run' ? [valuesOf(message.job)] : []);
       },
       terminate: () => void worker.terminate(),
