@@ -23,8 +23,6 @@ export interface LoadReport {
   readonly most: number;
   /** Successful operations in each second. */
   readonly inSecond: readonly number[];
-  /** See measure.go. */
-  readonly slowest?: readonly (readonly [number, number])[];
   /** How often each error came, by its text. */
   readonly errors: Readonly<Record<string, number>>;
   /** The processor time of the load program. */

@@ -5,7 +5,6 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"syscall"
@@ -35,14 +34,11 @@ type report struct {
 	InSecond []int `json:"inSecond"`
 	// The processor time of this program.
 	ClientCPU float64 `json:"clientCpuUs"`
-	// Only when LOAD_SLOWEST is set: the begin of each of the slowest hundredth, in milliseconds since 1970, and its latency.
-	Slowest [][2]float64 `json:"slowest,omitempty"`
 }
 
 // tally counts what one connection did.
 type tally struct {
 	latencies []time.Duration
-	begins    []time.Time
 	// The last wait ends with the measurement.
 	waits    []time.Duration
 	writes   int
@@ -79,23 +75,7 @@ func run(connector driver.Connector, work workload, connections int, duration ti
 	taken, used := time.Since(begin), processorTime()-used
 	result := summary(tallies, taken)
 	result.ClientCPU = microseconds(used)
-	if os.Getenv("LOAD_SLOWEST") != "" {
-		result.Slowest = slowest(tallies, result.P99)
-	}
 	return result, nil
-}
-
-// slowest returns the operations that took at least this many microseconds.
-func slowest(tallies []tally, from float64) [][2]float64 {
-	var all [][2]float64
-	for _, one := range tallies {
-		for i, latency := range one.latencies {
-			if us := microseconds(latency); us >= from {
-				all = append(all, [2]float64{float64(one.begins[i].UnixMicro()) / 1000, us / 1000})
-			}
-		}
-	}
-	return all
 }
 
 // repeat repeats the operation on one connection until `end`. After an error the next operation follows at once.
@@ -109,7 +89,6 @@ func repeat(connector driver.Connector, work workload, s *session, begin, end ti
 		now := time.Now()
 		if err == nil {
 			result.latencies = append(result.latencies, now.Sub(at))
-			result.begins = append(result.begins, at)
 			result.writes += min(1, s.writes)
 			result.inSecond[min(int(now.Sub(begin)/time.Second), len(result.inSecond)-1)]++
 			result.waits = append(result.waits, now.Sub(lastSuccess))

@@ -104,7 +104,7 @@ async function timeOf(attempt: () => Promise<unknown>): Promise<number> {
 }
 
 /** The milliseconds from the begin of an event to the first write that a client can make after it. */
-export async function untilWrite(
+async function untilWrite(
   load: string,
   addresses: readonly string[],
   event: () => Promise<void>,
