@@ -1,12 +1,5 @@
 import { firstKeyword, leadingTokens, onlyReads, pragmaOf } from '../base/sql-kinds.ts';
-
-/** Pragmas that change the database when they have an argument. */
-const storedPragmas: ReadonlySet<string> = new Set([
-  'application_id',
-  'auto_vacuum',
-  'schema_version',
-  'user_version',
-]);
+import { storedPragmas } from '../base/sql-pragmas.ts';
 
 /** Pragmas that may change the database in every form. */
 const writingPragmas: ReadonlySet<string> = new Set(['incremental_vacuum', 'optimize']);
@@ -20,7 +13,8 @@ export function mayWrite(sql: string): boolean {
   const pragma = pragmaOf(sql);
   if (pragma === undefined) return true;
   const { argument, name } = pragma;
-  return writingPragmas.has(name) || (argument !== undefined && storedPragmas.has(name));
+  const isStored = storedPragmas.has(name) || name === 'auto_vacuum';
+  return writingPragmas.has(name) || (argument !== undefined && isStored);
 }
 
 /** Whether a statement may commit something. */

@@ -1,35 +1,16 @@
+import { databasePragmas } from '../base/sql-pragmas.ts';
 import { presentedPragmas } from './connection-pragmas.ts';
-
-/** Pragmas whose argument is written into the database that they name. */
-export const storedPragmas: ReadonlySet<string> = new Set([
-  'application_id',
-  'schema_version',
-  'user_version',
-]);
 
 /**
  * Pragmas whose argument changes nothing about the connection: it names a table, is stored in the database, or has no effect in
  * this server. Every other pragma with an argument is a setting, also one that is unknown here.
  */
 const noSettings: ReadonlySet<string> = new Set([
-  ...storedPragmas,
+  ...databasePragmas,
   'encoding',
-  'foreign_key_check',
-  'foreign_key_list',
-  'incremental_vacuum',
-  'index_info',
-  'index_list',
-  'index_xinfo',
-  'integrity_check',
   'journal_mode',
   'locking_mode',
-  'optimize',
   'page_size',
-  'quick_check',
-  'table_info',
-  'table_list',
-  'table_xinfo',
-  'wal_checkpoint',
 ]);
 
 /** Settings that each database of a connection has for itself. */

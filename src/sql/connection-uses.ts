@@ -1,3 +1,4 @@
+import { storedPragmas } from '../base/sql-pragmas.ts';
 import { latin1At } from '../vfs/files/linear-memory.ts';
 import {
   ConnectionSettings,
@@ -5,7 +6,6 @@ import {
   databaseSettings,
   isSetting,
   settingsBesideReads,
-  storedPragmas,
   writeSettings,
 } from './connection-settings.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';

@@ -8,6 +8,7 @@ import {
   transactionControlOf,
 } from '../../../src/base/sql-kinds.ts';
 import { SqlLexer, type SqlText } from '../../../src/base/sql-lexer.ts';
+import { databasePragmas } from '../../../src/base/sql-pragmas.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 
 /** The functions whose result depends on earlier statements of the connection. */
@@ -85,33 +86,14 @@ function wordsIn(statement: SqlText): { hasReturning: boolean; counters: Counter
   return found;
 }
 
-/** Pragmas whose argument names a table, or is stored in the database. Every other argument counts as a setting. */
-const databasePragmas: ReadonlySet<string> = new Set([
-  'application_id',
-  'auto_vacuum',
-  'foreign_key_check',
-  'foreign_key_list',
-  'incremental_vacuum',
-  'index_info',
-  'index_list',
-  'index_xinfo',
-  'integrity_check',
-  'optimize',
-  'quick_check',
-  'schema_version',
-  'table_info',
-  'table_list',
-  'table_xinfo',
-  'user_version',
-  'wal_checkpoint',
-]);
-
 function settingOf(statement: SqlText): Effects['setting'] {
   // SQLite applies a setting when it compiles it, also behind EXPLAIN.
   const lexer = new SqlLexer(statement);
   while (lexer.next() && (lexer.is('EXPLAIN') || lexer.is('QUERY') || lexer.is('PLAN')));
   const pragma = pragmaOf(statement, lexer.start);
   if (pragma?.argument === undefined || databasePragmas.has(pragma.name)) return undefined;
+  // To repeat this one on another connection would write to the database.
+  if (pragma.name === 'auto_vacuum') return undefined;
   const sql = typeof statement === 'string' ? statement : Buffer.from(statement).toString();
   return { ...pragma, sql };
 }
