@@ -27,7 +27,7 @@ const BUSY_POLL_MS = 0.1;
 /** The main thread may be busy for a shorter time, for example with a very large transaction. */
 const SHORTEST_HANG_MS = 2000;
 
-/** What the Raft thread has to do with besides the settings. */
+/** The inputs of the Raft thread besides the settings. */
 interface RaftSurroundings {
   /** The main thread belongs to an application, and may be busy for as long as it likes. */
   readonly isEmbedded?: boolean | undefined;
@@ -115,7 +115,7 @@ export function machineLimits(config: Config): StateMachineLimits {
     maxSpeculativeTransactions: config.maxUncommittedTransactions,
     maxSpeculativePages: config.maxUncommittedPages,
     maxDatabases: config.maxDatabases,
-    // With fewer writers in the queue the delay would be a large part of the time that a transaction takes.
+    // With fewer writers in the queue the delay would be a large share of the time that a transaction takes.
     commitDelay: { ms: config.commitDelay, writers: 4 },
   };
 }

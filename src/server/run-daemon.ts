@@ -10,7 +10,7 @@ import { StartFailure } from '../runtime/process/start-failure.ts';
 import { stalledDisk } from '../storage/errors.ts';
 import { RenewingDaemon } from './renewing-daemon.ts';
 
-/** What the process gives to the server. */
+/** The process around the server. */
 export interface RunOptions {
   readonly environment: { readonly [variable: string]: string | undefined };
   readonly version: string;
@@ -65,7 +65,7 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   for (const warning of config.warnings) logger.warn({}, warning);
   let isAlive = (): boolean => true;
   const manager = serviceManager(options.environment, () => isAlive(), logger);
-  // The other servers of a new cluster may be started much later. Who starts the service must not wait for them.
+  // The other servers of a new cluster may be started much later. The service manager must not wait for them.
   const onWaiting = (because: string): void => manager.ready(`waits for its cluster: ${because}`);
   const starting = RenewingDaemon.start({ config, logger, version, fatal, onWaiting }).catch(
     (error) => explainDenial(error, config.dataDir),

@@ -18,7 +18,7 @@ import type { Identity } from '../storage/directory/app-files.ts';
 /** How long a member may take to tell its format. */
 const reportTimeoutMs = 2000;
 
-/** What a server needs to take part in writing the archive. */
+/** The dependencies of `startArchive`. */
 export interface ArchiveDependencies {
   readonly config: Config;
   readonly identity: Identity;

@@ -77,7 +77,7 @@ export class ClientSession {
     return this.#session?.inTransaction === true;
   }
 
-  /** What another session needs to take the place of this one. Undefined: none can, because of a transaction or temporary tables. */
+  /** The state with which another session can take the place of this one. Undefined: none can, because of a transaction or temporary tables. */
   get portableState(): SessionState | undefined {
     const isPortable =
       this.#lost === undefined && !this.inTransaction && this.#state.irreplaceable === 0;
@@ -302,7 +302,7 @@ export class ClientSession {
   }
 }
 
-/** What an error says about a request. `failed`: the session goes on. Otherwise it is gone, with its transaction. */
+/** The outcome of a request with this error. `failed`: the session goes on. Otherwise it is gone, with its transaction. */
 async function outcomeOf(
   error: unknown,
   session: WireSession,

@@ -1,7 +1,7 @@
 import { clientKey, type Identity } from '../gateway/ports/access.ts';
 import type { WireSession } from './wire-session.ts';
 
-/** What a session is opened for. */
+/** The database and the client of a session. */
 export interface Opening {
   readonly database: string;
   readonly identity: Identity;

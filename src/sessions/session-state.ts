@@ -1,6 +1,6 @@
 import type { ResponseOf } from '../protocol/responses.ts';
 
-/** What a client's SQL connection holds beside an open transaction: see the message `sessionState`. */
+/** The state of a client's SQL connection beside an open transaction: see the message `sessionState`. */
 export type SessionState = Omit<ResponseOf<'sessionState'>, 'kind'>;
 
 /** The state of a new connection. */

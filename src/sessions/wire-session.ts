@@ -15,9 +15,9 @@ import { haveSameCounts, newState, type SessionState } from './session-state.ts'
 
 /** Some of the rows of a result. */
 export type Rows = ResponseOf<'describedRows'>['batch'];
-/** What a statement has done, and the state of the session after it. */
+/** The counts of a statement, and the state of the session after it. */
 export type Ran = ResponseOf<'ran'>;
-/** What a compiled statement tells about itself. */
+/** The description of a compiled statement. */
 export type StatementDetails = ResponseOf<'statementDetails'>;
 
 /** Gets the rows of a statement while they arrive. */
@@ -46,7 +46,7 @@ export class SessionEnded extends Error {}
 export class WireSession implements LinkUser {
   /** An explicit transaction is open. */
   inTransaction = false;
-  /** What the statements so far have left in the session. */
+  /** The counts and settings that the statements so far have left in the session. */
   state = newState;
   readonly #framer = new Framer(MAX_ANSWER_BYTES);
   readonly #writer = new Writer();

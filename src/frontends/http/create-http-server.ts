@@ -4,7 +4,7 @@ import { HttpLogin } from './login.ts';
 import { TrustedProxies } from './proxies.ts';
 import { routeTable, type ServerView } from './route-table.ts';
 
-/** What the HTTP server is made of. */
+/** The options of `createHttpServer`. */
 export interface HttpOptions {
   readonly server: ServerView;
   /** The address of this server. */

@@ -19,7 +19,7 @@ import { checkedName } from './named-database.ts';
 import { failureOf } from './plain/failure.ts';
 import type { Route } from './route.ts';
 
-/** What the routes for whole databases work with. */
+/** The dependencies of the routes for whole databases. */
 export interface DatabaseRoutesDependencies {
   /** Of this server. */
   readonly address: string;

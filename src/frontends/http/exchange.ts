@@ -22,9 +22,9 @@ const shortBody = { bytes: 64 * 1024, setting: 'this route' };
 export class Exchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** The parts of the path that the route names. */
+  /** The segments of the path that the route names. */
   readonly names: Names;
-  /** Who the client is. */
+  /** The name and the rights of the client. */
   readonly identity: Identity;
   /** Undefined: the route needs no login. */
   readonly sender: Sender | undefined;

@@ -19,7 +19,7 @@ import {
   type UpgradeRoute,
 } from './upgrade.ts';
 
-/** What the HTTP server works with. */
+/** The dependencies of `HttpServer`. */
 export interface HttpServerDependencies {
   readonly routes: readonly Route[];
   readonly upgrades: readonly UpgradeRoute[];
@@ -183,7 +183,7 @@ export class HttpServer {
   #fail(request: IncomingMessage, response: ServerResponse, error: unknown): void {
     const { status, code, details, message } = this.#told(request, error);
     if (response.headersSent) {
-      // The client must not take a part of the answer for the whole.
+      // The client must not take the start of the answer for the whole.
       response.destroy();
       return;
     }

@@ -61,7 +61,7 @@ export class HttpLogin {
   }
 
   /**
-   * Who sends a request, by the password or the token in it, or else by the certificate of its connection.
+   * The sender of a request, by the password or the token in it, or else by the certificate of its connection.
    * @throws HttpError when the client may do nothing
    */
   async identify(sender: Sender, credential = sender.credential): Promise<Identity> {

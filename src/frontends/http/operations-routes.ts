@@ -41,7 +41,7 @@ function sees({ rights }: Identity, database: string | undefined): boolean {
   return database !== undefined && rights.rightTo(nameOfText(database)) !== undefined;
 }
 
-/** What the console shows. */
+/** The views of the console. */
 function readingRoutes(operations: Operations): readonly Route[] {
   const read = (
     path: string,
@@ -83,7 +83,7 @@ function readingRoutes(operations: Operations): readonly Route[] {
   ];
 }
 
-/** What operators ask and order over HTTP. */
+/** The questions and orders of operators over HTTP. */
 export function operationsRoutes(operations: Operations): readonly Route[] {
   return [
     ...publicRoutes(operations),

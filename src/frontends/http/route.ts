@@ -14,25 +14,25 @@ export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 export interface Route {
   readonly method: Method;
   /**
-   * The path, without a slash at its end. A part that begins with a colon takes any text, which the handler finds in
-   * `Exchange.names`: `/api/members/:id` has `names.id`. The first fixed part of a path is no name of a database any more:
+   * The path, without a slash at its end. A segment that begins with a colon takes any text, which the handler finds in
+   * `Exchange.names`: `/api/members/:id` has `names.id`. The first fixed segment of a path is no name of a database any more:
    * such a database is reached below `/db/NAME`.
    */
   readonly path: string;
-  /** A database may have the first part of the path as its name all the same: no URL of a database looks like this route. */
+  /** A database may have the first segment of the path as its name all the same: no URL of a database looks like this route. */
   readonly leavesName?: boolean;
   /**
-   * What the client has to be. `nothing`: anybody gets the answer, also from other machines and without TLS. So it must not
+   * The rights that the client must have. `nothing`: anybody gets the answer, also from other machines and without TLS. So it must not
    * tell anything of the data. `login`: a user of databases. `admin`: somebody who may change the cluster.
    */
   readonly needs: 'nothing' | 'login' | 'admin';
   readonly handle: (exchange: Exchange) => void | Promise<void>;
 }
 
-/** What `Router` needs of a route. */
+/** The fields of a route that `Router` needs. */
 export type Place = Pick<Route, 'leavesName' | 'method' | 'path'>;
 
-/** A route that fits a path, and the texts of its parts that begin with a colon. */
+/** A route that fits a path, and the texts of its segments that begin with a colon. */
 export interface Match<R extends Place = Route> {
   readonly route: R;
   readonly names: Names;
@@ -40,7 +40,7 @@ export interface Match<R extends Place = Route> {
 
 interface Row<R> {
   readonly route: R;
-  readonly parts: readonly string[];
+  readonly segments: readonly string[];
 }
 
 /** How many paths are remembered, and how long they may be. */
@@ -49,21 +49,21 @@ const MAX_REMEMBERED_LENGTH = 200;
 
 /** Finds the route for a request. */
 export class Router<R extends Place = Route> {
-  /** Rows by the number of parts of their path. */
+  /** Rows by the number of segments of their path. */
   readonly #rows = new Map<number, Row<R>[]>();
   /** The routes of recent requests, by method and path. Clients ask for few paths, many times. */
   readonly #found = new Map<string, Match<R>>();
-  /** The first parts that no name of a database can have. */
+  /** The first segments that no name of a database can have. */
   readonly #taken = new Set<string>();
 
   constructor(routes: readonly R[]) {
     for (const route of routes) {
-      const parts = partsOf(route.path);
-      const [first = ''] = parts;
+      const segments = segmentsOf(route.path);
+      const [first = ''] = segments;
       if (!first.startsWith(':') && route.leavesName !== true) this.#taken.add(first);
-      const rows = this.#rows.get(parts.length) ?? [];
-      rows.push({ route, parts });
-      this.#rows.set(parts.length, rows);
+      const rows = this.#rows.get(segments.length) ?? [];
+      rows.push({ route, segments });
+      this.#rows.set(segments.length, rows);
     }
   }
 
@@ -81,28 +81,28 @@ export class Router<R extends Place = Route> {
   }
 
   #search(method: string, path: string): Match<R> | readonly Method[] {
-    const parts = partsOf(path);
+    const segments = segmentsOf(path);
     const wanted = method === 'HEAD' ? 'GET' : method;
     const others: Method[] = [];
-    for (const { route, parts: pattern } of this.#rows.get(parts.length) ?? []) {
-      if (!this.#fits(pattern, parts)) continue;
+    for (const { route, segments: pattern } of this.#rows.get(segments.length) ?? []) {
+      if (!this.#fits(pattern, segments)) continue;
       if (route.method !== wanted) others.push(route.method);
-      else return { route, names: namesOf(pattern, parts) };
+      else return { route, names: namesOf(pattern, segments) };
     }
     return others;
   }
 
-  #fits(pattern: readonly string[], parts: readonly string[]): boolean {
-    return pattern.every((part, i) => {
-      const given = parts[i] ?? '';
-      if (!part.startsWith(':')) return part === given;
+  #fits(pattern: readonly string[], segments: readonly string[]): boolean {
+    return pattern.every((segment, i) => {
+      const given = segments[i] ?? '';
+      if (!segment.startsWith(':')) return segment === given;
       return given !== '' && !(i === 0 && this.#taken.has(given));
     });
   }
 }
 
-function partsOf(path: string): string[] {
-  // Some clients append their part to a URL that ends with a slash, with another slash.
+function segmentsOf(path: string): string[] {
+  // Some clients append their segment to a URL that ends with a slash, with another slash.
   return path
     .replace(/\/{2,}/g, '/')
     .replace(/\/$/, '')
@@ -110,10 +110,10 @@ function partsOf(path: string): string[] {
     .slice(1);
 }
 
-function namesOf(pattern: readonly string[], parts: readonly string[]): Names {
+function namesOf(pattern: readonly string[], segments: readonly string[]): Names {
   const names: Record<string, string> = {};
-  for (const [i, part] of pattern.entries()) {
-    if (part.startsWith(':')) names[part.slice(1)] = decoded(parts[i] ?? '');
+  for (const [i, segment] of pattern.entries()) {
+    if (segment.startsWith(':')) names[segment.slice(1)] = decoded(segments[i] ?? '');
   }
   return names;
 }

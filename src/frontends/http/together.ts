@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 
-/** More requests do not start at once: clients of dqlite's protocol have their turn between them. */
+/** More requests do not start at once: clients of dqlite's protocol are served between them. */
 const MAX_TOGETHER = 16;
 
 const starts: (() => void)[] = [];

@@ -6,7 +6,7 @@ import { isEncrypted } from './origin.ts';
 import type { Route } from './route.ts';
 import type { UpgradeRoute } from './upgrade.ts';
 
-/** What `redirectedRoutes` works with. */
+/** The dependencies of `redirectedRoutes`. */
 export interface WitnessDependencies {
   readonly gateway: Gateway;
   /** The servers speak HTTP on the addresses that the cluster knows, and the host of a URL does not name its database. */

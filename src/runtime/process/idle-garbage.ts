@@ -3,14 +3,14 @@ import { measureMemory } from 'node:vm';
 
 /** How often a thread looks whether it is idle. */
 const lookEveryMs = 5000;
-/** An idle thread works for a smaller part of the time. */
+/** An idle thread works for a smaller share of the time. */
 const idleShare = 0.02;
 /** After less work there is nothing worth collecting. */
 const leastWorkMs = 300;
 /** How often `after` is called. */
 const callsAfterwards = 6;
 
-/** What else gives memory back. */
+/** Gives more memory back. */
 export interface IdleWork {
   /** Drops what an idle thread does not need. Called before its garbage is collected. */
   readonly before?: () => void;

@@ -13,7 +13,7 @@ export interface DelaySample {
   readonly count: number;
 }
 
-/** What Node.js tells of the process. */
+/** The figures that Node.js has of the process. */
 export interface ProcessSample {
   readonly nodeVersion: string;
   /** Seconds since 1970. */

@@ -5,7 +5,7 @@ import type { ThreadTimes } from '../../native/operating-system.ts';
 import { system } from '../../native/system.ts';
 import { nodeClock } from './node-clock.ts';
 
-/** What a thread has done for most of a long turn. `blocked`: it waited for the disk or for another thread. */
+/** The activity of a thread for most of a long turn. `blocked`: it waited for the disk or for another thread. */
 export type TurnReason = 'running' | 'garbage collection' | 'no free processor' | 'blocked';
 
 /** A time in which a thread did not come back to its event loop. Everything that was due on the thread had to wait. */
@@ -16,7 +16,7 @@ export type LongTurn = {
   readonly because: TurnReason | undefined;
 };
 
-/** What a watch works with. */
+/** The dependencies of a watch. */
 export interface TurnWatchDependencies {
   readonly clock: Pick<Clock, 'after' | 'now'>;
   /** Undefined: the system does not tell. */
@@ -28,7 +28,7 @@ export interface TurnWatchDependencies {
 const lookEveryMs = 20;
 /** The same for an idle thread: a server that has nothing to do should sleep. */
 const idleLookEveryMs = 250;
-/** An idle thread runs for a smaller part of the time. */
+/** An idle thread runs for a smaller share of the time. */
 const idleShare = 0.02;
 /** Longer turns than this are forgotten after it. */
 const rememberedMs = 60_000;

@@ -82,7 +82,7 @@ export class JsonParser {
   #at = 0;
   /** `item`: a value, or in an object a name. `first`: the same, or the end of an empty array or object. */
   #expects: 'item' | 'first' | 'colon' | 'comma' | 'nothing' = 'item';
-  /** The part that was read of a long string. */
+  /** The characters that were read of a long string. */
   #string: string | undefined;
   /** Since the last interruption. */
   #values = 0;

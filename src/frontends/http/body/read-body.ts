@@ -25,7 +25,7 @@ export function readBody(
   const announced = Number(request.headers['content-length']);
   if (announced > limit.bytes) return Promise.reject(tooLarge(limit));
   return new Promise((resolve, reject) => {
-    // The kernel gives memory only for the part that is written.
+    // The kernel gives memory only for the bytes that are written.
     let whole = announced > LONG_BODY_BYTES ? Buffer.allocUnsafeSlow(announced) : undefined;
     let pieces: Buffer[] = [];
     let length = 0;

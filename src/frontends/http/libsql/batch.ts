@@ -9,8 +9,8 @@ import { fieldsOf, listOf } from './input.ts';
 import { type Statement, statementFrom } from './statement.ts';
 import type { StoredTexts } from './stored-texts.ts';
 
-/** The memory of one part of a condition. */
-const PART_BYTES = 100;
+/** The memory of one term of a condition. */
+const TERM_BYTES = 100;
 
 /** One statement of a batch, and when it runs. */
 export interface Step {
@@ -32,11 +32,11 @@ export function* stepsFrom(input: unknown, stored: StoredTexts, memory: HeldMemo
   const steps: Step[] = [];
   for (const step of listOf(fieldsOf(input, 'a batch').steps, 'steps')) {
     const fields = fieldsOf(step, 'a step');
-    const { condition, parts } = conditionFrom(fields.condition);
+    const { condition, terms } = conditionFrom(fields.condition);
     const statement = yield* statementFrom(fields.stmt, stored);
-    memory.take(memoryOf(statement) + parts * PART_BYTES);
+    memory.take(memoryOf(statement) + terms * TERM_BYTES);
     steps.push({ condition, statement });
-    yield parts * STEP_WORK;
+    yield terms * STEP_WORK;
   }
   return steps;
 }

@@ -19,13 +19,13 @@ const FORMAT = 1;
 /** Each request and each answer of the stream carries the content. */
 const MAX_CONTENT_LENGTH = 16 * 1024;
 
-/** What a stream has beside a transaction and temporary tables. */
+/** The state of a stream beside a transaction and temporary tables. */
 export interface BatonContent {
   readonly state: SessionState;
   readonly texts: Iterable<readonly [id: unknown, sql: string]>;
 }
 
-/** The parts of a baton. Undefined for a part that it does not have. */
+/** The fields of a baton. Undefined for a field that it does not have. */
 export function partsOfBaton(baton: unknown): {
   readonly server: string;
   readonly id: string;

@@ -15,18 +15,18 @@ export type Condition = (progress: Progress) => boolean;
 
 const always: Condition = () => true;
 
-/** The parts of one condition. Clients write two or three. `jsonLimits` bounds how deep they are nested. */
-const MAX_PARTS = 10_000;
+/** The terms of one condition. Clients write two or three. `jsonLimits` bounds how deep they are nested. */
+const MAX_TERMS = 10_000;
 
-/** The condition of a step, which may be missing, and the number of its parts. @throws HttpError */
-export function conditionFrom(input: unknown): { condition: Condition; parts: number } {
-  const counted = { condition: always, parts: 0 };
+/** The condition of a step, which may be missing, and the number of its terms. @throws HttpError */
+export function conditionFrom(input: unknown): { condition: Condition; terms: number } {
+  const counted = { condition: always, terms: 0 };
   if (input !== undefined && input !== null) counted.condition = nestedFrom(input, counted);
   return counted;
 }
 
-function nestedFrom(input: unknown, counted: { parts: number }): Condition {
-  if (++counted.parts > MAX_PARTS) throw malformed(`a condition has more than ${MAX_PARTS} parts`);
+function nestedFrom(input: unknown, counted: { terms: number }): Condition {
+  if (++counted.terms > MAX_TERMS) throw malformed(`a condition has more than ${MAX_TERMS} parts`);
   const { cond, conds, step, type } = fieldsOf(input, 'a condition');
   const inner = (one: unknown): Condition => nestedFrom(one, counted);
   switch (type) {

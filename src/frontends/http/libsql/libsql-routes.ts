@@ -23,12 +23,12 @@ import { ownerOf, passOn } from './stream-owner.ts';
 import { closeStream, Streams } from './streams.ts';
 
 /**
- * The database of URLs that name none. Some clients leave out the last part of a URL that does not end with a slash, so this may
+ * The database of URLs that name none. Some clients leave out the last segment of a URL that does not end with a slash, so this may
  * not be what their users want.
  */
 export const defaultDatabase = 'default';
 
-/** What the routes for libSQL's clients work with. */
+/** The dependencies of the routes for libSQL's clients. */
 export interface LibsqlDependencies {
   readonly gateway: Gateway;
   /** Connects to other servers. */

@@ -20,7 +20,7 @@ export function rowText(row: Rows['rows'][number]): Text {
   return enclosed('[', joined(row.map(valueText), ','), ']');
 }
 
-/** What a statement has changed, as fields of a JSON object. */
+/** The counts of a statement, as fields of a JSON object. */
 export function countsText({ lastInsertId, rowsAffected }: Ran): string {
   const rowid = rowsAffected === 0n ? 'null' : `"${lastInsertId}"`;
   return `"affected_row_count":${rowsAffected},"last_insert_rowid":${rowid}`;

@@ -9,7 +9,7 @@ const noReplicas =
 /** gRPC's status for a call that the server does not have. */
 const UNIMPLEMENTED = '12';
 
-/** What clients and probes ask libSQL's server about itself. */
+/** The routes on which libSQL's server describes itself to clients and probes. */
 export function serverRoutes(version: string): readonly Route[] {
   const text = 'text/plain; charset=utf-8';
   const rows: readonly Route[] = [
@@ -44,7 +44,7 @@ export function serverRoutes(version: string): readonly Route[] {
   return belowDatabases(rows.map((row) => ({ ...row, leavesName: true })));
 }
 
-/** A replica asks for the whole database, or for the newest part of it. */
+/** A replica asks for the whole database, or for its newest changes. */
 function refuseSync(): never {
   throw new HttpError(400, 'NO_REPLICAS', noReplicas);
 }

@@ -49,7 +49,7 @@ function acceptedFormat(header = '*/*'): RowFormat {
 }
 
 function parseRange(text: string): { readonly name: string; readonly weight: number } {
-  const [name = '', ...parameters] = text.split(';').map((part) => part.trim());
+  const [name = '', ...parameters] = text.split(';').map((field) => field.trim());
   const weight = Number.parseFloat(parameters.find((one) => one.startsWith('q='))?.slice(2) ?? '');
   return { name, weight: Number.isNaN(weight) ? 1 : Math.min(weight, 1) };
 }

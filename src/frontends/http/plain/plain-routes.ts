@@ -13,7 +13,7 @@ import { failureOf } from './failure.ts';
 import { runOne, runSeveral } from './run-plain.ts';
 import { statementsFrom } from './statements.ts';
 
-/** What the routes for SQL work with. */
+/** The dependencies of the routes for SQL. */
 export interface PlainDependencies {
   readonly sessions: Sessions;
   /** The value of --database-by-host. */

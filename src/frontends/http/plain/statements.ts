@@ -126,7 +126,7 @@ function numberFrom(literal: NumberLiteral): Value {
   throw malformed(`${shown(literal)} is no integer with 64 bits: send it as a text, or as a float`);
 }
 
-/** Words of statements that cannot be part of a transaction, or that begin or end one. */
+/** Words of statements that cannot run inside a transaction, or that begin or end one. */
 const apart: ReadonlySet<string> = new Set([
   'BEGIN',
   'COMMIT',

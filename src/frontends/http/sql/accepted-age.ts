@@ -28,7 +28,7 @@ export function acceptedBy({ query, request }: Pick<Exchange, 'query' | 'request
   };
 }
 
-/** Tells the client what it has seen, unless a part of the answer has left before its end. */
+/** Tells the client what it has seen, unless some of the answer has left before its end. */
 export function tellSeen(response: ServerResponse, { seen }: ClientSession): void {
   if (!response.headersSent && seen > 0) response.setHeader(seenHeader, String(seen));
 }

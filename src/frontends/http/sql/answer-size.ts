@@ -44,7 +44,7 @@ export class AnswerSize {
     this.#taken += this.#take(bytes);
   }
 
-  /** Counts a part of the answer that is no row and cannot be left out, such as an error. */
+  /** Counts text of the answer that is no row and cannot be left out, such as an error. */
   keep(bytes: number): void {
     try {
       this.#memory.take(bytes);

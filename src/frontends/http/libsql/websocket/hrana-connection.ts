@@ -30,7 +30,7 @@ const MAX_STREAMS = 1024;
 /** The memory of a stream beside its session. */
 const STREAM_BYTES = 1024;
 
-/** What the request for the WebSocket has said. */
+/** The values from the request that has opened the WebSocket. */
 export interface HranaTarget {
   readonly database: string;
   readonly accepted: Freshness;
@@ -164,8 +164,8 @@ export class HranaConnection implements MessageUser {
     const { extendedCodes, maxAnswerBytes } = this.#deps;
     const stream = this.#freeStream(request);
     const options = { size: new AnswerSize(maxAnswerBytes, memory), memory, extendedCodes };
-    const parts = { session: stream.session, texts: this.#texts, closed: false };
-    const action = await inSlices(actionOf(request, parts, options));
+    const target = { session: stream.session, texts: this.#texts, closed: false };
+    const action = await inSlices(actionOf(request, target, options));
     const sql = request.type === 'execute' ? sqlFrom(request.stmt, this.#texts) : '';
     const control = transactionControlOf(sql)?.action;
     if (control !== 'commit' && control !== 'rollback')
