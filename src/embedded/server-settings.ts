@@ -2,13 +2,13 @@
 export interface ServerSettings {
   /**
    * Address at which clients and other servers reach this server.
-   * Clients compare addresses as strings: give exactly the address that clients dial, never 0.0.0.0. The first start writes the address into the data directory. A member with --cluster or --join may change it later.
+   * Clients compare addresses as strings: give exactly the one that they dial, never 0.0.0.0.
    * Default: `127.0.0.1:9001`
    */
   readonly address?: string;
   /**
    * Address on which this server listens, if it is not --address.
-   * Needed in a container, for example: there the server listens on 0.0.0.0:9001, and clients dial another address.
+   * For example 0.0.0.0:9001 in a container.
    * Default: the value of --address
    */
   readonly listen?: string;
@@ -32,7 +32,7 @@ export interface ServerSettings {
   readonly doubleQuotedStrings?: boolean;
   /**
    * Whether clients of libSQL get SQLITE_CONSTRAINT_UNIQUE instead of SQLITE_CONSTRAINT.
-   * The same for all extended result codes of SQLite. Some programs expect them, for example Payload.
+   * The same for all extended result codes.
    * Default: `false`
    */
   readonly extendedErrorCodes?: boolean;
@@ -44,7 +44,7 @@ export interface ServerSettings {
   readonly dataDir?: string;
   /**
    * Id of this server in the cluster; it never changes.
-   * It has no effect with --cluster. The first start writes the id into the data directory. Never use the id again for another server, or after the data directory was emptied.
+   * It has no effect with --cluster. Never use an id again, not even after the data directory was emptied.
    * Default: 1 for the first server of a cluster, a generated number for the others
    */
   readonly id?: number | bigint;
@@ -56,13 +56,13 @@ export interface ServerSettings {
   readonly failureDomain?: number | bigint;
   /**
    * Directory with tls.crt, tls.key and ca.crt, in place of the next three settings.
-   * `dqlited cert init` makes one for each server. It lies outside the data directory: a server that has lost its data still has its certificate.
+   * `dqlited cert init` makes one for each server. It lies outside the data directory, and survives its loss.
    * Default: the path of the data directory with "-tls" behind it, if there are certificates
    */
   readonly tlsDir?: string;
   /**
    * Certificate of this server, with those that lead to its CA; switches on TLS.
-   * PEM files: `dqlited cert init` makes them. The server reads all of them again when one changes, and on SIGHUP.
+   * PEM files: `dqlited cert init` makes them. They are read again when one changes, and on SIGHUP.
    * Default: none: connections are in plain text
    */
   readonly tlsCert?: string;
@@ -79,7 +79,7 @@ export interface ServerSettings {
   readonly tlsCa?: string | readonly string[];
   /**
    * With a certificate: whether this server refuses connections in plain text.
-   * optional is for the time in which you change servers and clients to TLS. This server then connects in plain text to servers that do not speak TLS yet.
+   * optional is for the change to TLS: this server then also dials others in plain text if they speak no TLS.
    * Default: `required`
    */
   readonly tls?: 'required' | 'optional';
@@ -90,13 +90,13 @@ export interface ServerSettings {
   readonly access?: string;
   /**
    * Wrong passwords a second that one address may send; after more, it cannot connect for 10 s.
-   * Addresses from which somebody has logged in during the last day can always connect, and so can members of the cluster.
+   * Members, and addresses with a login in the last day, can always connect.
    * Default: `10`
    */
   readonly maxWrongPasswords?: number;
   /**
    * Serve dqlite's protocol to other machines without TLS: whoever reaches the port may do everything.
-   * For a network that only trusted machines reach. Without it, a server without a certificate listens only on addresses of its own machine. Over HTTP, other machines still get only metrics and health.
+   * For a trusted network. Over HTTP, other machines still get only metrics and health.
    * Default: `false`
    */
   readonly insecure?: boolean;
@@ -139,19 +139,19 @@ export interface ServerSettings {
   readonly databaseByHost?: boolean;
   /**
    * Addresses of all servers of the cluster, the same list on each of them, this one included.
-   * Servers with empty data directories found the cluster together, as soon as all of them answer. Later ones join it. One name that resolves to the addresses of all servers is also possible: then at least as many servers as --voters found the cluster. Without --address a server takes the address in the list that belongs to its machine.
+   * Empty servers found the cluster when all of them answer; later ones join it. One DNS name may stand for all: see [operations](operations.md#start-a-cluster).
    * Default: none: only a server with a local address starts a cluster of its own
    */
   readonly cluster?: string | readonly string[];
   /**
    * Whether the servers of --cluster that do not answer may be left out of a new cluster.
-   * Give it to one server, once, and only when the others have no data that you need. It has no effect on a server with data.
+   * Give it to one server, once, and only when the others have no data that you need. A server with data ignores it.
    * Default: `false`
    */
   readonly newCluster?: boolean;
   /**
    * Addresses of servers in the cluster that this server joins, or a token; one address is enough.
-   * With a token of `dqlited cluster invite` this server also gets its certificate, into --tls-dir. A member needs it only when addresses have changed, so it may stay in the configuration file.
+   * With a token of `dqlited cluster invite` this server also gets its certificate, into --tls-dir. It may stay in the configuration: a member uses it only when addresses have changed.
    * Default: none
    */
   readonly join?: string | readonly string[];
@@ -163,19 +163,19 @@ export interface ServerSettings {
   readonly bootstrap?: boolean;
   /**
    * Whether this server only votes and keeps the data: it serves no clients, and does not stay leader.
-   * For a small third machine beside two servers. It needs as much disk space as they do, but little memory: see [operations](operations.md#two-servers-and-a-witness).
+   * For a small third machine: see [operations](operations.md#two-servers-and-a-witness).
    * Default: `false`
    */
   readonly witness?: boolean;
   /**
    * Longest time that a message between servers usually takes, in milliseconds.
-   * The election timeout is 15 times as long, the pause between heartbeats 1.5 times: 3000 and 300 ms by default. After the death of a leader the next one is elected within about 5 times the latency. Give all servers the same value.
+   * The election timeout is 15 times as long, the pause between heartbeats 1.5 times, and the election after the death of a leader about 5 times. Give all servers the same value.
    * Default: `200`
    */
   readonly networkLatency?: number | string;
   /**
    * How often the servers compare their databases, in milliseconds; 0: never.
-   * A server whose databases differ from those of most others gets them again. Give all servers the same value.
+   * Give all servers the same value.
    * Default: `3600000`
    */
   readonly fingerprintInterval?: number | string;
@@ -198,19 +198,18 @@ export interface ServerSettings {
   readonly roleManagement?: boolean;
   /**
    * How often the leader checks the members and their roles, in milliseconds.
-   * A member that fails three checks in a row, and acknowledges no entries of the log, is replaced.
    * Default: `1000`
    */
   readonly roleInterval?: number | string;
   /**
    * The leader removes a member that has not answered for this time, in milliseconds; 0: never.
-   * A voter is replaced first, and is not removed as long as nothing can replace it. So the cluster never loses its majority by this. A removed server comes back with an empty data directory. The time begins again when another server leads.
+   * A voter is removed only after it is replaced, so the majority is never lost. A removed server comes back with an empty data directory. The time begins again when another server leads.
    * Default: `0`
    */
   readonly forgetAfter?: number | string;
   /**
    * Followers that a commit does not need get new entries this often, in milliseconds; 0: at once.
-   * A majority always gets each entry at once. The other followers save processor time and syncs. When a server of that majority stalls, a write waits for up to a fifth of this time longer.
+   * That saves them processor time and syncs. When a needed follower stalls, a write waits for up to a fifth of this time longer.
    * Default: `50`
    */
   readonly followerBatchInterval?: number | string;
@@ -222,19 +221,19 @@ export interface ServerSettings {
   readonly slowDiskHandover?: number | string;
   /**
    * Number of log entries after which the server writes a snapshot.
-   * With a smaller number restarts are faster, and more is written to the disk.
+   * A smaller one means faster restarts, and more writing.
    * Default: `4096`
    */
   readonly snapshotThreshold?: number;
   /**
    * Number of log entries that stay in the log after a snapshot; at least --snapshot-threshold.
-   * A follower that lacks fewer entries gets them from the log. Otherwise it gets the pages that it lacks.
+   * A follower that lacks more gets pages instead.
    * Default: `8192`
    */
   readonly snapshotTrailing?: number;
   /**
    * Size of the log, in bytes, after which the server writes a snapshot.
-   * The server writes one earlier when it reaches --snapshot-threshold. After a snapshot at most this much of the older log stays. With databases of more than 64 MiB, more of it stays on the disk: up to the size of the databases. Databases of eight times this size get a checkpoint after 1/32 of it, so that a start is short.
+   * After a snapshot at most this much of the older log stays; with databases above 64 MiB, up to their size. Databases of eight times this size get a checkpoint after 1/32 of it, so that a start is short.
    * Default: `128MiB`
    */
   readonly maxLogSize?: number | string;
@@ -252,13 +251,13 @@ export interface ServerSettings {
   readonly autoRecovery?: boolean;
   /**
    * How often the server reads all of its files to find what the disk has lost; 0: never.
-   * It reads slowly, for the first time an hour after its start. What is damaged is repaired while the server runs, if another server or the memory of this one has the data.
+   * The first time is an hour after its start. Damage is repaired from memory or other servers.
    * Default: `7 days`
    */
   readonly scrubInterval?: number | string;
   /**
    * Where the cluster keeps its archive, from which every moment can be restored.
-   * A directory, or a bucket of S3. Give all servers the same value: one of them writes, and another one takes over when it dies. A directory should be on a disk that all servers share. If it is not, every server keeps an archive of its own. See docs/backup.md.
+   * A directory, or s3://BUCKET/PATH. Give all servers the same value: see docs/backup.md.
    * Default: no archive
    */
   readonly backupTo?: string;
@@ -275,7 +274,7 @@ export interface ServerSettings {
   readonly backupKeep?: number | string;
   /**
    * File with the key that encrypts the archive: 64 hexadecimal digits.
-   * `openssl rand -hex 32` makes one. Without this file nobody can restore anything: keep a copy in another place.
+   * `openssl rand -hex 32` makes one. Keep a copy elsewhere: restores need it.
    * Default: the archive is not encrypted
    */
   readonly backupKeyFile?: string;
@@ -296,13 +295,13 @@ export interface ServerSettings {
   readonly busyTimeout?: number | string;
   /**
    * An open transaction without requests is rolled back after this time, in ms; 0: never.
-   * Other writers of the database wait for an open write transaction. A transaction that only reads keeps old versions of pages in memory.
+   * An open transaction keeps other writers waiting, or old pages in memory.
    * Default: `30000`
    */
   readonly idleTransactionTimeout?: number | string;
   /**
    * A statement is interrupted after this time, in milliseconds; 0: never.
-   * Raise the limit before you build an index over a large table.
+   * Raise it before you index a large table.
    * Default: `60000`
    */
   readonly statementTimeout?: number | string;
@@ -319,19 +318,18 @@ export interface ServerSettings {
   readonly maxSubscriptions?: number;
   /**
    * TLS handshakes a second with the clients of one address that show no accepted certificate.
-   * Further clients without a certificate wait, and those of other addresses do not notice it. Raise the limit when many clients with passwords come through one proxy, and open a connection for each request.
+   * Further ones wait. Raise it when many clients with passwords come through one proxy, with a connection for each request.
    * Default: `64`
    */
   readonly maxHandshakes?: number;
   /**
    * Longest message of a client; after a longer message the connection is closed.
-   * Limits the SQL text and the parameters of one request.
    * Default: `64MiB`
    */
   readonly maxMessageSize?: number | string;
   /**
    * Memory for messages, prepared statements and unread answers of all clients together.
-   * When this memory is used up, the request of the client that uses the most fails, or its connection is closed.
+   * When it is used up, the client that holds the most fails or is disconnected.
    * Default: `512MiB`
    */
   readonly maxClientMemory?: number | string;
@@ -358,25 +356,25 @@ export interface ServerSettings {
   readonly maxStatements?: number;
   /**
    * Largest number of databases.
-   * The first write creates a database: a database that was only opened does not count. Each database takes about 20 KB of memory, and its contents.
+   * One that was only opened does not count. Each takes about 20 KB of memory, and its contents.
    * Default: `100000`
    */
   readonly maxDatabases?: number;
   /**
    * Memory for pages of databases; pages that do not fit are read from the disk when somebody needs them.
-   * Pages that small transactions have changed stay in memory until the next checkpoint. A write fails if they would take twice this memory. Large transactions use the disk: see [operations](operations.md#large-transactions). Besides, a server takes about 350 MiB: give less on a small machine.
+   * A small write fails if the pages that changed since the last checkpoint would take twice this memory. Besides, a server takes about 350 MiB: give less on a small machine.
    * Default: half of the memory of the machine or the container; 16 MiB on a witness
    */
   readonly memory?: number | string;
   /**
    * Largest size of one database; a write that needs more fails.
-   * Reads and deletions still work then. VACUUM makes a database smaller. Give all servers the same limit: that of the leader counts.
+   * The limit of the leader counts.
    * Default: no limit but the disk
    */
   readonly maxDatabaseSize?: number | string;
   /**
    * Largest number of pages that one transaction may change; a page has 4096 bytes.
-   * A transaction above 480 MiB needs a cluster in which all members know large transactions: see [operations](operations.md#large-transactions).
+   * See also [large transactions](operations.md#large-transactions).
    * Default: no limit but --memory
    */
   readonly maxTransactionPages?: number;
@@ -392,13 +390,11 @@ export interface ServerSettings {
   readonly maxUncommittedPages?: number;
   /**
    * Largest result of a writing statement with RETURNING.
-   * The rows are held in memory until the write is committed.
    * Default: `16MiB`
    */
   readonly maxReturningSize?: number | string;
   /**
    * A query whose client reads no rows is ended after this time, in milliseconds; 0: never.
-   * An open query keeps old versions of pages in memory.
    * Default: `60000`
    */
   readonly queryStallTimeout?: number | string;
@@ -415,13 +411,12 @@ export interface ServerSettings {
   readonly diskBackend?: 'auto' | 'io_uring' | 'thread' | 'node';
   /**
    * How long a stopping server waits for requests that are under way, in milliseconds.
-   * A stopping server first hands over leadership, then finishes the requests, then closes the connections.
    * Default: `10000`
    */
   readonly stopTimeout?: number | string;
   /**
    * Threads for long SQL statements, started when they are needed; 0: all run on the main thread.
-   * A statement that takes more than some milliseconds moves to such a thread, so that other requests do not wait for it. When all threads are busy, the next long statement waits. The last quarter of the threads is for clients that have none; all connections of one user, or from one host, count as one client.
+   * When all are busy, the next long statement waits. The last quarter of the threads is for clients that have none; all connections of one user, or from one host, count as one client.
    * Default: `32`
    */
   readonly sqlThreads?: number;
@@ -433,7 +428,7 @@ export interface ServerSettings {
   readonly commitDelay?: number | string;
   /**
    * How long the server stays awake for the next request after an answer, in microseconds; 0: never.
-   * The server stays awake only while requests arrive that quickly. This makes clients faster that wait for each answer before the next request. It takes processor time that would be idle, which costs money on some hosts.
+   * The server stays awake only while requests arrive that quickly. Clients that wait for each answer get faster, for processor time that would be idle.
    * Default: 100, or 0 with only one processor
    */
   readonly busyPoll?: number | string;
@@ -445,13 +440,13 @@ export interface ServerSettings {
   readonly logLevel?: 'error' | 'warn' | 'info' | 'debug' | 'trace' | 'silent';
   /**
    * Trace on stderr: 1, or some of requests,sql,raft,peers,disk,snapshots,parameters.
-   * The trace has one line for everything that the server does: see docs/tracing.md. Without this setting LIBDQLITE_TRACE applies.
+   * See docs/tracing.md. Without this setting LIBDQLITE_TRACE applies.
    * Default: `0`
    */
   readonly trace?: string | readonly string[];
   /**
    * Statements that take longer than this, in milliseconds, are logged as warnings; 0: none.
-   * The time includes waiting, and ends when the answer is complete. The log gets the beginning of the SQL text, with the values in it, but no parameters.
+   * The time includes waiting. The log gets the beginning of the SQL text, with the values in it, but no parameters.
    * Default: `1000`
    */
   readonly slowStatement?: number | string;

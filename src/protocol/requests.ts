@@ -101,7 +101,7 @@ export const requestTable = {
   newestEntry: {
     type: 0,
     schemas: [extensionSchema],
-    doc: 'Asks the leader which entry of the log it has applied last. Another server asks this before it answers reads. The leader first proves that it leads.',
+    doc: 'A follower asks this before it answers reads: the leader proves that it leads, and tells the entry that it has applied last.',
     fields: { unused: uint64 },
   },
   client: { type: 1, schemas: [0], doc: 'Registers a client id.', fields: { id: uint64 } },
@@ -114,7 +114,7 @@ export const requestTable = {
   actForToken: {
     type: 1,
     schemas: [loginSchema + 1],
-    doc: 'Like `actFor`, for a client with a signed token: `grant` is JSON with its rights and their end. A server that does not know this request refuses it, so the client gets no rights there.',
+    doc: 'Like `actFor`, for a client with a signed token: `grant` is JSON with its rights and their end. Older servers refuse it, so the client gets no rights there.',
     fields: { grant: text },
   },
   logIn: {
@@ -132,7 +132,7 @@ export const requestTable = {
   accept: {
     type: 3,
     schemas: [extensionSchema],
-    doc: 'Says how new the data must be that later requests read on a server that follows: they see everything that was acknowledged more than `maxStalenessMs` milliseconds ago, and the entry `atLeast` of the log. With 0 for both, as at the beginning, they see everything that was acknowledged before them.',
+    doc: 'Later reads on a follower see everything that was acknowledged more than `maxStalenessMs` milliseconds ago, and the entry `atLeast` of the log. Both are 0 at first.',
     fields: { maxStalenessMs: count64, atLeast: count64 },
   },
   setCounts: {
@@ -192,7 +192,7 @@ export const requestTable = {
   run: {
     type: 9,
     schemas: [extensionSchema],
-    doc: 'Runs the only statement of a text and returns its rows, then its counts and the state of the session.',
+    doc: 'The same, followed by its counts and the state of the session.',
     fields: { database: uint64, sql: textBytes, parameters },
   },
   interrupt: {
@@ -228,7 +228,7 @@ export const requestTable = {
   forceAssign: {
     type: 13,
     schemas: [extensionSchema],
-    doc: 'Changes the role of a server, even if too few voters would be left to commit writes.',
+    doc: 'The same, even if too few voters would be left to commit writes.',
     fields: { id: uint64, role: uint64 },
   },
   remove: {
@@ -240,7 +240,7 @@ export const requestTable = {
   forceRemove: {
     type: 14,
     schemas: [extensionSchema],
-    doc: 'Removes a server, even if too few voters would be left to commit writes.',
+    doc: 'The same, even if too few voters would be left to commit writes.',
     fields: { id: uint64 },
   },
   dump: {
@@ -306,7 +306,7 @@ export const requestTable = {
   page: {
     type: 18,
     schemas: [pageSchema],
-    doc: 'Asks a server for a page of a database, as it has it at present. Another server asks this when its own disk has lost the page, and knows the right one by its checksum. The format is 0, as in INQUIRE.',
+    doc: 'Asks for a page as the server has it at present. The asking server has lost it on its disk, and knows the right one by its checksum. The format is 0, as in INQUIRE.',
     fields: { format: uint64, filename: nameText, number: count64 },
   },
   settings: {

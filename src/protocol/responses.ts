@@ -44,7 +44,7 @@ export const responseTable = {
   entry: {
     type: 1,
     schemas: [extensionSchema],
-    doc: 'Answers NEWEST_ENTRY with the index and the term of the entry.',
+    doc: 'Answers NEWEST_ENTRY.',
     fields: { index: count64, term: count64 },
   },
   welcome: {
@@ -62,7 +62,7 @@ export const responseTable = {
   logs: {
     type: 3,
     schemas: [extensionSchema],
-    doc: 'Answers LOGS, with all voters and standbys. `lastIndex` is the newest entry on the disk of the member, and `lag` the number of entries that it does not have yet. `answeredMs` is the time since its last answer. `followedMs` is the time since its log was complete or grew. `problem` says why its log does not grow; it is empty when all is well.',
+    doc: 'Answers LOGS, with all voters and standbys. `lastIndex` is the newest entry on its disk, and `lag` the number that it lacks. The times are since its last answer, and since its log was complete or grew. `problem` says why it does not grow, or is empty.',
     fields: {
       logs: listOf(
         structOf({
@@ -109,7 +109,7 @@ export const responseTable = {
   result: {
     type: 6,
     schemas: [0],
-    doc: 'Answers EXEC and EXEC_SQL with the last inserted rowid and the number of changed rows.',
+    doc: 'Answers EXEC and EXEC_SQL.',
     fields: { lastInsertId: int64, rowsAffected: uint64 },
   },
   ran: {
@@ -145,7 +145,7 @@ export const responseTable = {
   rows: {
     type: rowsType,
     schemas: [0],
-    doc: 'Answers QUERY and QUERY_SQL with a part of the rows. More messages follow until the marker says that these were the last rows.',
+    doc: 'Answers QUERY and QUERY_SQL with a part of the rows.',
     fields: { batch: rowBatch },
   },
   describedRows: {
@@ -157,13 +157,13 @@ export const responseTable = {
   empty: {
     type: 8,
     schemas: [0],
-    doc: 'The request was carried out, and there is no result.',
+    doc: 'Done, without a result.',
     fields: { unused: uint64 },
   },
   loaded: {
     type: 8,
     schemas: [extensionSchema],
-    doc: 'Answers LOAD with a digest: the server has this many pages, with this digest.',
+    doc: 'Answers a LOAD that has a digest, with what has arrived.',
     fields: { pageCount: count64, digest: uint64 },
   },
   files: {

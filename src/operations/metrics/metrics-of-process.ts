@@ -16,7 +16,7 @@ export const processMetrics: readonly Metric[] = [
   {
     name: 'dqlited_longest_turn_seconds',
     type: 'gauge',
-    help: 'The longest time in the last minute in which a thread did not come back to its event loop. thread: main (clients wait) or raft (writes wait). `dqlited status` says why',
+    help: 'The longest turn of an event loop in the last minute. thread: main (clients wait) or raft (writes wait). `dqlited status` says why',
     read: ({ status: { longestTurns } }) =>
       Object.entries(longestTurns).map(([thread, { ms }]) => ({
         labels: { thread },

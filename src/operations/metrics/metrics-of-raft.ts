@@ -63,7 +63,7 @@ const diskMetrics: readonly Metric[] = [
   {
     name: 'dqlited_log_append_duration_seconds',
     type: 'histogram',
-    help: 'Time of a durable write to the log, from the request until the entries are on the disk',
+    help: 'Time of a durable write to the log',
     read: ({ node }) => histogramValues(node.counts.appends),
   },
   {
@@ -81,7 +81,7 @@ const diskMetrics: readonly Metric[] = [
   {
     name: 'dqlited_snapshots_received_total',
     type: 'counter',
-    help: 'Snapshots that a leader has sent to this server, because it was far behind',
+    help: 'Snapshots that a leader has sent to this server',
     read: ({ node }) => [{ value: node.counts.receivedSnapshots }],
   },
   {
@@ -108,7 +108,7 @@ const scrubMetrics: readonly Metric[] = [
   {
     name: 'dqlited_rescued_pages_total',
     type: 'counter',
-    help: 'Pages that other servers have sent while requests waited for them, because the disk has lost them',
+    help: 'Pages that the disk has lost, and that other servers have sent for waiting requests',
     read: ({ status }) => [{ value: status.scrub.rescued }],
   },
   {

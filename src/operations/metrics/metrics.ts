@@ -35,7 +35,7 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_audit_events_total',
     type: 'counter',
-    help: 'Events of the audit trail: who has connected, what was refused, who has ended the statement of another, who has changed members, access or certificates',
+    help: 'Events of the audit trail',
     read: ({ auditEvents }) =>
       [...auditEvents].map(([event, value]) => ({ labels: { event }, value })),
   },
@@ -71,7 +71,7 @@ const requestMetrics: readonly Metric[] = [
   {
     name: 'dqlited_client_memory_bytes',
     type: 'gauge',
-    help: 'Memory for messages, prepared statements and unread answers of all clients: see --max-client-memory',
+    help: 'Memory of all clients: see --max-client-memory',
     read: ({ clientBytes }) => [{ value: clientBytes }],
   },
   {
@@ -98,7 +98,7 @@ export const metrics: readonly Metric[] = [
   {
     name: 'dqlited_ready',
     type: 'gauge',
-    help: '1 when the server leads or knows a leader, and keeps up: see /readyz',
+    help: '1 when the server is ready: see /readyz',
     read: ({ health }) => [{ value: Number(health.ready) }],
   },
   ...requestMetrics,

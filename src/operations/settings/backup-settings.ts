@@ -14,7 +14,7 @@ export const backupSettings = {
     unset: 'no archive',
     group: 'backup',
     doc: 'Where the cluster keeps its archive, from which every moment can be restored',
-    note: 'A directory, or a bucket of S3. Give all servers the same value: one of them writes, and another one takes over when it dies. A directory should be on a disk that all servers share. If it is not, every server keeps an archive of its own. See docs/backup.md.',
+    note: 'A directory, or s3://BUCKET/PATH. Give all servers the same value: see docs/backup.md.',
   }),
   backupInterval: setting({
     kind: duration(100, day),
@@ -34,7 +34,7 @@ export const backupSettings = {
     unset: 'the archive is not encrypted',
     group: 'backup',
     doc: 'File with the key that encrypts the archive: 64 hexadecimal digits',
-    note: '`openssl rand -hex 32` makes one. Without this file nobody can restore anything: keep a copy in another place.',
+    note: '`openssl rand -hex 32` makes one. Keep a copy elsewhere: restores need it.',
   }),
   backupEndpoint: optional({
     kind: anyText('URL', 'a URL like https://s3.example.org'),

@@ -46,8 +46,9 @@ export function printSettingsType(): string {
 function rowOf(name: SettingName): string {
   const { kind, doc, note, live } = settingOf(name);
   const names = `\`${flagOf(name).replaceAll('|', '\\|')}\`<br>\`${variableOf(name)}\`<br>\`${fileKeyOf(name)}\``;
-  const values = kind.allowed === 'true or false' ? '' : ` ${capitalized(kind.allowed)}.`;
-  const change = live ? ' `dqlited settings` changes it in a running server.' : '';
+  const allowed = kind.brief ?? kind.allowed;
+  const values = allowed === '' ? '' : ` ${capitalized(allowed)}.`;
+  const change = live ? ' *Live.*' : '';
   const meaning = `${doc}.${note === undefined ? '' : ` ${note}`}${values}${change}`;
   return `| ${names} | ${defaultOf(name)} | ${meaning} |`;
 }

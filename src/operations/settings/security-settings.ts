@@ -8,14 +8,14 @@ export const securitySettings = {
     unset: 'the path of the data directory with "-tls" behind it, if there are certificates',
     group: 'security',
     doc: 'Directory with tls.crt, tls.key and ca.crt, in place of the next three settings',
-    note: '`dqlited cert init` makes one for each server. It lies outside the data directory: a server that has lost its data still has its certificate.',
+    note: '`dqlited cert init` makes one for each server. It lies outside the data directory, and survives its loss.',
   }),
   tlsCert: optional({
     kind: path('FILE'),
     unset: 'none: connections are in plain text',
     group: 'security',
     doc: 'Certificate of this server, with those that lead to its CA; switches on TLS',
-    note: 'PEM files: `dqlited cert init` makes them. The server reads all of them again when one changes, and on SIGHUP.',
+    note: 'PEM files: `dqlited cert init` makes them. They are read again when one changes, and on SIGHUP.',
   }),
   tlsKey: optional({
     kind: path('FILE'),
@@ -35,7 +35,7 @@ export const securitySettings = {
     fallback: 'required',
     group: 'security',
     doc: 'With a certificate: whether this server refuses connections in plain text',
-    note: 'optional is for the time in which you change servers and clients to TLS. This server then connects in plain text to servers that do not speak TLS yet.',
+    note: 'optional is for the change to TLS: this server then also dials others in plain text if they speak no TLS.',
   }),
   access: optional({
     kind: path('FILE'),
@@ -48,13 +48,13 @@ export const securitySettings = {
     fallback: 10,
     group: 'security',
     doc: 'Wrong passwords a second that one address may send; after more, it cannot connect for 10 s',
-    note: 'Addresses from which somebody has logged in during the last day can always connect, and so can members of the cluster.',
+    note: 'Members, and addresses with a login in the last day, can always connect.',
   }),
   insecure: setting({
     kind: flag,
     fallback: false,
     group: 'security',
     doc: "Serve dqlite's protocol to other machines without TLS: whoever reaches the port may do everything",
-    note: 'For a network that only trusted machines reach. Without it, a server without a certificate listens only on addresses of its own machine. Over HTTP, other machines still get only metrics and health.',
+    note: 'For a trusted network. Over HTTP, other machines still get only metrics and health.',
   }),
 } as const;

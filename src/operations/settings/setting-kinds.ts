@@ -17,6 +17,8 @@ export interface SettingKind<T> {
   readonly placeholder: string;
   /** The allowed values, for the reference and for messages: "an integer from 1 to 100". */
   readonly allowed: string;
+  /** Replaces `allowed` in the reference, which explains the common kinds once. Empty: the placeholder says enough. */
+  readonly brief?: string;
   /** The type in TypeScript, for applications that start a server in themselves. */
   readonly type: string;
   read(text: string): Reading<T>;
@@ -30,6 +32,7 @@ export function integer(unit: string, min: number, max: number): SettingKind<num
   return {
     placeholder: unit,
     allowed,
+    brief: `${min} to ${max}`,
     type: 'number',
     read(text) {
       return within(parseCount(bare(text)), min, max, allowed);
@@ -61,6 +64,7 @@ export function size(min: number, max: number): SettingKind<number> {
     type: 'number | string',
     placeholder: 'BYTES',
     allowed,
+    brief: `${printSize(min)} to ${printSize(max)}`,
     read(text) {
       return within(parseSize(bare(text)), min, max, allowed);
     },
@@ -81,6 +85,7 @@ export function unsigned64(min: bigint): SettingKind<bigint> {
   return {
     placeholder: 'N',
     allowed,
+    brief: `${min} to 2^64 - 1, also as 0x2a`,
     type: 'number | bigint',
     read(written) {
       const text = bare(written);
@@ -108,6 +113,7 @@ function withoutUrl(text: string): string {
 export const address: SettingKind<string> = {
   placeholder: 'ADDRESS',
   allowed: addressForms,
+  brief: '',
   type: 'string',
   read(text) {
     const value = withoutUrl(bare(text));
@@ -123,6 +129,7 @@ export const wildcardHosts: readonly string[] = ['0.0.0.0', '::'];
 export const memberAddress: SettingKind<string> = {
   placeholder: 'ADDRESS',
   allowed: `${addressForms} that other machines can dial`,
+  brief: '',
   type: 'string',
   read(written) {
     const text = withoutUrl(bare(written));
@@ -141,6 +148,7 @@ export const memberAddress: SettingKind<string> = {
 export const addresses: SettingKind<readonly string[]> = {
   placeholder: 'ADDRESS[,ADDRESS…]',
   allowed: `one or more of ${addressForms}, separated by commas`,
+  brief: '',
   type: 'string | readonly string[]',
   read(text) {
     // The URL of the client library has several servers, and a database behind the last one.
@@ -162,6 +170,7 @@ export const joinTarget: SettingKind<readonly string[]> = {
   ...addresses,
   placeholder: 'ADDRESS[,ADDRESS…]|TOKEN',
   allowed: `a token of \`dqlited cluster invite\`, or ${addresses.allowed}`,
+  brief: '',
   read: (text) => (isToken(bare(text)) ? { value: [bare(text)] } : addresses.read(text)),
 };
 
@@ -190,6 +199,7 @@ export function time(
   return {
     placeholder: unit,
     allowed,
+    brief: `${min} to ${max}`,
     type: 'number | string',
     read(written) {
       const text = bare(written);
@@ -206,6 +216,7 @@ export function path(placeholder: string): SettingKind<string> {
   const kind = anyText(placeholder, 'a path');
   return {
     ...kind,
+    brief: '',
     read: (text) => ('value' in kind.read(text) ? readPath(text) : kind.read(text)),
   };
 }
@@ -225,6 +236,7 @@ export function duration(minMs: number, maxMs: number): SettingKind<number> {
   return {
     placeholder: 'TIME',
     allowed,
+    brief: `${printTime(minMs)} to ${printTime(maxMs)}`,
     type: 'number | string',
     read(text) {
       const reading = time('MS', minMs, maxMs).read(text);
@@ -242,6 +254,7 @@ export function duration(minMs: number, maxMs: number): SettingKind<number> {
 export const archivePlace: SettingKind<string> = {
   placeholder: 'DIR|URL',
   allowed: 'a directory, or s3://BUCKET/PATH',
+  brief: '',
   type: 'string',
   read(text) {
     // A mistyped URL must not become a directory on the disk of the server. `./s3:x` is one.
@@ -256,6 +269,7 @@ export const archivePlace: SettingKind<string> = {
 export const paths: SettingKind<readonly string[]> = {
   placeholder: 'FILE[,FILE…]',
   allowed: 'one or more paths, separated by commas',
+  brief: '',
   type: 'string | readonly string[]',
   read(text) {
     const value = text.split(',').map((part) => part.trim());
@@ -274,6 +288,7 @@ export function choice<const Word extends string>(
   return {
     placeholder: words.join('|'),
     allowed,
+    brief: '',
     type: words.map((word) => `'${word}'`).join(' | '),
     read(text) {
       const given = bare(text).toLowerCase();
@@ -288,6 +303,7 @@ export function choice<const Word extends string>(
 export const flag: SettingKind<boolean> = {
   placeholder: '',
   allowed: 'true or false',
+  brief: '',
   type: 'boolean',
   read(text) {
     if (/^(true|yes|y|on|1)$/i.test(bare(text))) return { value: true };
@@ -300,6 +316,7 @@ export const flag: SettingKind<boolean> = {
 export const traced: SettingKind<readonly TracePart[]> = {
   placeholder: '1|PART[,PART…]',
   allowed: `1 (all but parameters), 0 (nothing) or parts, separated by commas: ${tracePartNames.join(', ')}`,
+  brief: '1: all but parameters; 0: nothing',
   type: 'string | readonly string[]',
   read(text) {
     const parts = new Set<TracePart>();

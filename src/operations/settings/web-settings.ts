@@ -12,6 +12,7 @@ function listOf(
   return {
     placeholder: `${item}[,${item}…]`,
     allowed,
+    brief: items,
     type: 'string | readonly string[]',
     read(text) {
       const value = text.split(',').map((part) => readItem(part.trim()));
