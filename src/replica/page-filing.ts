@@ -2,7 +2,7 @@ import type { Clock } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
 import type { FiledChanges, HeldFile } from '../protocol/held-file.ts';
 import type { SnapshotData } from '../raft/types.ts';
-import type { FiledPages, PageFile } from '../vfs/backing/filed-pages.ts';
+import type { FiledPages, PageFile } from '../vfs/backing/checkpoint-source.ts';
 import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';

@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
-import type { PageFile } from '../../src/vfs/backing/filed-pages.ts';
+import type { PageFile } from '../../src/vfs/backing/checkpoint-source.ts';
 import { request } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 

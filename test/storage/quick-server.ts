@@ -8,7 +8,7 @@ import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import type { StateMachineDependencies } from '../../src/replica/state-machine-dependencies.ts';
 import { openPageFile } from '../../src/storage/checkpoint/open-page-file.ts';
 import type { DiskRaftStore } from '../../src/storage/raft-store.ts';
-import type { PageFile } from '../../src/vfs/backing/filed-pages.ts';
+import type { PageFile } from '../../src/vfs/backing/checkpoint-source.ts';
 import { deletedDatabasePage, emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import type { Database } from '../../src/vfs/versions/database.ts';

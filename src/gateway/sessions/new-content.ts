@@ -1,8 +1,8 @@
 import { DqliteError, WireError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
-import { DraftSpiller } from '../../vfs/backing/draft-spiller.ts';
 import { isPageOne, replacePageOne } from '../../vfs/page-one.ts';
+import { DraftSpiller } from '../../vfs/pool/draft-spiller.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 
 /**

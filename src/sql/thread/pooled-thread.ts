@@ -1,6 +1,6 @@
 import type { Timer } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
-import type { Spill } from '../../vfs/backing/spilled-pages.ts';
+import type { Spill } from '../../vfs/backing/transaction-source.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { LongStatement } from './sql-threads.ts';

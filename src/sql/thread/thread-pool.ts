@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ErrorName } from '../../base/errors.ts';
-import type { Spill } from '../../vfs/backing/spilled-pages.ts';
+import type { Spill } from '../../vfs/backing/transaction-source.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import { KnownTexts, type Text } from './known-texts.ts';

@@ -1,7 +1,7 @@
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesInLog } from '../../protocol/part-in-log.ts';
 import { inLog, LogReader, type LogReading, type LogRuns, logChecksum } from './log-runs.ts';
-import type { SpillFile } from './spilled-pages.ts';
+import type { SpillFile } from './transaction-source.ts';
 
 /** How the main thread reads the log. */
 export interface LogAccess extends LogReading {

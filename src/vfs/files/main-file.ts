@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { AbsentPageError, LostPageError } from '../backing/filed-pages.ts';
+import { AbsentPageError, LostPageError } from '../backing/checkpoint-source.ts';
 import { presentToSqlite } from '../page-one.ts';
 import type { Version } from '../versions/version.ts';
 import { WriteTransaction } from '../versions/write-transaction.ts';

@@ -1,6 +1,6 @@
+import type { SlotTable } from '../backing/slot-table.ts';
 import { isSpilled } from '../backing/spill-place.ts';
 import { type Frames, frameAt, framesPerSlab } from './frames.ts';
-import type { SlotTable } from './slot-table.ts';
 
 /** So many frames are looked at in one call: about a tenth of a millisecond. */
 const mostLooked = 32_768;

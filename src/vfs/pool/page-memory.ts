@@ -7,13 +7,13 @@ import {
   LostPageError,
   newFileWords,
   type PageFile,
-} from '../backing/filed-pages.ts';
+} from '../backing/checkpoint-source.ts';
+import { SlotTable } from '../backing/slot-table.ts';
 import { isSpilled, spilledBlockOf } from '../backing/spill-place.ts';
-import type { SpillWriter } from '../backing/spill-writer.ts';
-import { type Spill, SpilledPages } from '../backing/spilled-pages.ts';
+import { type Spill, SpilledPages } from '../backing/transaction-source.ts';
 import { Eviction } from './eviction.ts';
 import { Frames, frameAt, framesPerSlab, placeOf, slabOf } from './frames.ts';
-import { SlotTable } from './slot-table.ts';
+import type { SpillWriter } from './transaction-buffer.ts';
 
 /** Pages that leave the memory together when it is full. */
 const evictedTogether = 256;

@@ -1,10 +1,10 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import { fileWord, LostPageError, newFileWords } from '../backing/filed-pages.ts';
+import { fileWord, LostPageError, newFileWords } from '../backing/checkpoint-source.ts';
 import { inLog, LogReader, type LogReading, logChecksum } from '../backing/log-runs.ts';
+import { groupOf, indexIn, type SharedGroup, SlotGroup } from '../backing/slot-table.ts';
 import { isSpilled, spilledBlockOf, spillFileOf } from '../backing/spill-place.ts';
 import type { NodeBlocks } from '../versions/page-map.ts';
 import { placeOf, Slab, type SlabChange, slabOf } from './frames.ts';
-import { groupOf, indexIn, type SharedGroup, SlotGroup } from './slot-table.ts';
 
 /** What another thread has to learn of the main thread's pages before it reads a version. */
 export interface PageChanges {

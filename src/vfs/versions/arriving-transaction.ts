@@ -1,10 +1,10 @@
 import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesInLog } from '../../protocol/part-in-log.ts';
-import { DraftSpiller } from '../backing/draft-spiller.ts';
 import { LogFile } from '../backing/log-file.ts';
-import type { Spill } from '../backing/spilled-pages.ts';
+import type { Spill } from '../backing/transaction-source.ts';
 import type { CapturedPage } from '../files/paged-database.ts';
+import { DraftSpiller } from '../pool/draft-spiller.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { VersionDraft } from './version-draft.ts';
 

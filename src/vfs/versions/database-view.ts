@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { encodeFrames } from '../../protocol/commands.ts';
-import type { Spill } from '../backing/spilled-pages.ts';
+import type { Spill } from '../backing/transaction-source.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../files/paged-database.ts';
 import { deletedDatabasePage, schemaCookieOf } from '../page-one.ts';
 import type { PageCapacity, PageStore } from '../page-store.ts';

@@ -1,9 +1,9 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { FiledDatabase } from '../../protocol/held-file.ts';
-import type { FiledPages } from '../backing/filed-pages.ts';
+import type { FiledPages } from '../backing/checkpoint-source.ts';
+import { slotsPerGroup } from '../backing/slot-table.ts';
 import type { SpeculativeTransaction } from '../files/paged-database.ts';
 import { resultCode } from '../files/sqlite-codes.ts';
-import { slotsPerGroup } from '../pool/slot-table.ts';
 import type { Database } from './database.ts';
 import type { WrittenPages } from './database-view.ts';
 import type { VersionDraft } from './version-draft.ts';

@@ -1,8 +1,8 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import { type Frames, frameAt, framesPerSlab } from '../pool/frames.ts';
-import type { SlotTable } from '../pool/slot-table.ts';
-import type { ScratchFile } from './scratch-file.ts';
-import { mostSpilledBlocks, spilledBlockOf, spillPlace } from './spill-place.ts';
+import type { ScratchFile } from '../backing/scratch-file.ts';
+import type { SlotTable } from '../backing/slot-table.ts';
+import { mostSpilledBlocks, spilledBlockOf, spillPlace } from '../backing/spill-place.ts';
+import { type Frames, frameAt, framesPerSlab } from './frames.ts';
 
 /**
  * Takes the pages of a large transaction out of the memory of an SQL thread, and puts them into a spill file. The main thread makes the

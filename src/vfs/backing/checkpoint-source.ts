@@ -1,5 +1,5 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import type { SlotTable } from '../pool/slot-table.ts';
+import type { SlotTable } from './slot-table.ts';
 import { isSpilled, mostSpillFiles } from './spill-place.ts';
 
 /*

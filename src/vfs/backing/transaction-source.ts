@@ -1,9 +1,9 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import type { SlotTable } from '../pool/slot-table.ts';
-import { fileWord, LostPageError } from './filed-pages.ts';
+import { fileWord, LostPageError } from './checkpoint-source.ts';
 import type { LogAccess } from './log-file.ts';
 import { LogRuns } from './log-runs.ts';
 import type { ScratchFile } from './scratch-file.ts';
+import type { SlotTable } from './slot-table.ts';
 import {
   isSpilled,
   mostSpillFiles,

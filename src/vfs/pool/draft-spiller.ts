@@ -1,6 +1,6 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import type { PageMemory } from '../pool/page-memory.ts';
-import type { Spill } from './spilled-pages.ts';
+import type { Spill } from '../backing/transaction-source.ts';
+import type { PageMemory } from './page-memory.ts';
 
 /** Written at once: 1 MiB. */
 const pagesPerWrite = 256;

@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import type { FiledPages, PageFile } from '../../src/vfs/backing/filed-pages.ts';
+import type { FiledPages, PageFile } from '../../src/vfs/backing/checkpoint-source.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { PageMemory } from '../../src/vfs/pool/page-memory.ts';
 import type { PageChanges } from '../../src/vfs/pool/shared-pages.ts';

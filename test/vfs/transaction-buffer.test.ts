@@ -1,9 +1,9 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import type { ScratchFile } from '../../src/vfs/backing/scratch-file.ts';
-import { SpillWriter } from '../../src/vfs/backing/spill-writer.ts';
+import { SlotTable } from '../../src/vfs/backing/slot-table.ts';
 import { Frames, framesPerSlab } from '../../src/vfs/pool/frames.ts';
-import { SlotTable } from '../../src/vfs/pool/slot-table.ts';
+import { SpillWriter } from '../../src/vfs/pool/transaction-buffer.ts';
 
 /** A file that forgets everything. */
 const file: ScratchFile = {
