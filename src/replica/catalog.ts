@@ -2,7 +2,7 @@ import type { Index } from '../base/ids.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import type { PageStore } from '../vfs/page-store.ts';
-import type { Database } from '../vfs/versions/database.ts';
+import { Database } from '../vfs/versions/database.ts';
 import { Replica } from './replica.ts';
 import type { StateMachineLimits } from './state-machine-dependencies.ts';
 
@@ -48,7 +48,7 @@ export class Catalog {
     const known = this.#replicas.get(name);
     if (known !== undefined) return known;
     const { limits, store } = this.#deps;
-    const replica = new Replica(store.create(name), limits, replicated);
+    const replica = new Replica(new Database(store, name), limits, replicated);
     this.#replicas.set(name, replica);
     return replica;
   }

@@ -70,5 +70,5 @@ export function peekAt(
   version: Version,
 ): Uint8Array | undefined {
   const slot = database.slotOf(number, version);
-  return slot === 0 ? undefined : database.store.memory.peek(slot);
+  return slot === 0 ? undefined : database.store.memory.tryRead(slot);
 }

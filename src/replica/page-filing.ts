@@ -2,11 +2,11 @@ import type { Clock } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
 import type { FiledChanges, HeldFile } from '../protocol/held-file.ts';
 import type { SnapshotData } from '../raft/types.ts';
-import type { FiledPages, PageFile } from '../vfs/backing/checkpoint-source.ts';
+import type { CheckpointSource, PageFile } from '../vfs/backing/checkpoint-source.ts';
 import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import type { Database } from '../vfs/versions/database.ts';
-import { publishFiled } from '../vfs/versions/publish-steps.ts';
+import { publishCheckpointed } from '../vfs/versions/publish-steps.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { type FreedPages, peekAt } from './freed-pages.ts';
 import { restoreSnapshot } from './snapshot-reader.ts';
@@ -83,7 +83,7 @@ export class PageFiling {
     const { openPageFile, store } = this.#deps;
     if (openPageFile === undefined) return undefined;
     this.#closeUnneeded();
-    const { filed, livePages, mostFrames } = store.memory;
+    const { checkpoint: filed, livePages, mostFrames } = store.memory;
     if (filed !== undefined || this.#following > 0) return 'changed';
     const isFull = livePages > mostFrames * fullShare.open;
     return isFull || this.#freed.isDue ? 'all' : undefined;
@@ -145,7 +145,7 @@ export class PageFiling {
     const held = openPageFile && data.holdFile?.();
     if (openPageFile === undefined || held === undefined) {
       const databases = await restoreSnapshot(data, open, clock);
-      memory.closeFile();
+      memory.closeCheckpoint();
       this.#letWritersGoOn(store.changedPages);
       return databases;
     }
@@ -156,8 +156,8 @@ export class PageFiling {
       held.release();
       throw error;
     }
-    memory.closeFile();
-    const filed = memory.openFile(file, () => held.release());
+    memory.closeCheckpoint();
+    const filed = memory.openCheckpoint(file, () => held.release());
     const databases = await this.#publish(held, filed, open);
     void this.#readAhead(filed, databases);
     return databases;
@@ -165,7 +165,7 @@ export class PageFiling {
 
   async #publish(
     held: HeldFile,
-    filed: FiledPages,
+    filed: CheckpointSource,
     open: (name: string) => Database,
   ): Promise<Set<Database>> {
     const databases = new Set<Database>();
@@ -174,25 +174,25 @@ export class PageFiling {
       databases.add(database);
       // Pages that were never written are not in the file.
       database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
-      const steps = publishFiled(database, content, filed);
+      const steps = publishCheckpointed(database, content, filed);
       while (steps.next().done !== true) await nextTurn(this.#deps.clock);
       database.commitOldest();
     }
     return databases;
   }
 
-  async #readAhead(filed: FiledPages, databases: ReadonlySet<Database>): Promise<void> {
+  async #readAhead(filed: CheckpointSource, databases: ReadonlySet<Database>): Promise<void> {
     const { clock, store } = this.#deps;
     const { memory } = store;
     do {
       await new Promise<void>((resolve) => {
         clock.after(readAheadAfterMs, resolve);
       });
-    } while (!store.repeatedLog.isOver && memory.filed === filed);
-    const hasCapacity = (): boolean => memory.presentPages < memory.mostFrames * readAheadShare;
+    } while (!store.repeatedLog.isOver && memory.checkpoint === filed);
+    const hasCapacity = (): boolean => memory.residentPages < memory.mostFrames * readAheadShare;
     await filed.readAhead(hasCapacity, () => nextTurn(clock));
     for (const database of databases) {
-      if (database.closed || memory.filed !== filed) return;
+      if (database.closed || memory.checkpoint !== filed) return;
       const version = database.committed;
       database.pin(version);
       await this.#evictFree({ database, version });
@@ -204,27 +204,27 @@ export class PageFiling {
   /** Closes the page file if all pages are in memory, and will be for a while. */
   #closeUnneeded(): void {
     const { memory } = this.#deps.store;
-    const { filed, livePages, mostFrames } = memory;
+    const { checkpoint: filed, livePages, mostFrames } = memory;
     if (filed === undefined || this.#following > 0 || memory.isReadElsewhere()) return;
-    if (livePages < mostFrames * fullShare.close && !filed.hasAbsent) memory.closeFile();
+    if (livePages < mostFrames * fullShare.close && !filed.hasNonResident) memory.closeCheckpoint();
   }
 
   async #follow(versions: readonly VersionOf[], changes: FiledChanges): Promise<void> {
     const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
-    const before = memory.filed;
+    const before = memory.checkpoint;
     if (before === undefined && openPageFile === undefined) return changes.release();
     const file = before === undefined ? await openPageFile?.(changes.path) : undefined;
-    const filed = file === undefined ? before : memory.openFile(file, changes.release);
+    const filed = file === undefined ? before : memory.openCheckpoint(file, changes.release);
     if (filed === undefined) return;
     await filed.listInSteps(() => nextTurn(clock));
-    if (memory.filed !== filed) return changes.release();
+    if (memory.checkpoint !== filed) return changes.release();
     for (const { name, pages } of changes.databases) {
       const of = versions.find(({ database }) => database.name === name);
       for (let at = 0; at < pages.length && of !== undefined; at += 3) {
         if (at % (3 * pagesPerTurn) === 0) await nextTurn(clock);
         // A snapshot of the leader has replaced everything.
-        if (memory.filed !== filed) return changes.release();
+        if (memory.checkpoint !== filed) return changes.release();
         const slot = of.database.slotOf(pages[at] ?? 0, of.version);
         if (slot !== 0) filed.add(slot, pages[at + 1] ?? 0, pages[at + 2] ?? 0);
       }
@@ -251,7 +251,7 @@ export class PageFiling {
     const { clock, store } = this.#deps;
     const { memory } = store;
     // Each page gets its second chance. Pages that are not in the checkpoint yet stay.
-    for (let steps = memory.presentPages / 32; steps > 0 && memory.evictSurplus(); steps--) {
+    for (let steps = memory.residentPages / 32; steps > 0 && memory.evictSurplus(); steps--) {
       await nextTurn(clock);
     }
   }

@@ -29,7 +29,7 @@ export function snapshotThresholdBytes(config: Config): number {
 }
 
 /**
- * @param directory for pages that have no room in memory
+ * @param directory for pages that do not fit into the memory
  * @param fatal called when such a page cannot be read
  */
 export function createPageStore(
@@ -38,36 +38,33 @@ export function createPageStore(
   fatal: (error: unknown) => void,
 ): PageStore {
   const { maxDatabaseSize = Number.POSITIVE_INFINITY } = config;
-  const store = new PageStore({
+  const limits = {
     transactionPages: config.maxTransactionPages ?? Number.POSITIVE_INFINITY,
     databasePages: Math.floor(maxDatabaseSize / pageBytes),
     allPages: Math.floor(memoryForData(config) / pageBytes),
-  });
-  store.repeatedLog.mostBytes = firstSnapshot.mostLeft * snapshotThresholdBytes(config);
+    repeatedLogBytes: firstSnapshot.mostLeft * snapshotThresholdBytes(config),
+  };
   const { addon } = loadNativeAddon();
   const checksum = fastestCrc(addon);
-  store.memory.spilled.createFile = () =>
-    Object.assign(new NodeScratchFile(directory), { checksum, failed: fatal });
-  store.memory.spilled.logAccess = {
-    ...logAccess,
-    ...logChecks(checksum),
-    failed: (cause) => {
-      const nextStep = 'Start the server again: it checks the whole log';
-      const error = new StorageError(
-        directory,
-        undefined,
-        'a page in the log is damaged',
-        nextStep,
-      );
-      error.cause = cause;
-      // Without a checkpoint there is nothing to remove: then the log was checked already.
-      const removed = removeCheckpoint(new NodeDisk(), directory).catch(() => {});
-      void removed.then(() => fatal(error));
+  const garbage = addon && new SharedMemoryAccount((bytes) => addon.adjustExternalMemory(bytes));
+  const spillFile = { kind: 'file', checksum, failed: fatal } as const;
+  return new PageStore(limits, {
+    createSpillFile: () => Object.assign(new NodeScratchFile(directory), spillFile),
+    logAccess: {
+      ...logAccess,
+      ...logChecks(checksum),
+      failed: (cause) => void logIsDamaged(directory, cause).then(fatal),
     },
-  };
-  if (addon !== undefined) {
-    const garbage = new SharedMemoryAccount((bytes) => addon.adjustExternalMemory(bytes));
-    store.memory.onGivenBack = (slab) => garbage.add(slab);
-  }
-  return store;
+    onGivenBack: garbage && ((slab) => garbage.add(slab)),
+  });
+}
+
+/** Makes the next start check the whole log. Returns the error with which the server ends. */
+async function logIsDamaged(directory: string, cause: unknown): Promise<StorageError> {
+  const nextStep = 'Start the server again: it checks the whole log';
+  const error = new StorageError(directory, undefined, 'a page in the log is damaged', nextStep);
+  error.cause = cause;
+  // Without a checkpoint there is nothing to remove: then the log was checked already.
+  await removeCheckpoint(new NodeDisk(), directory).catch(() => {});
+  return error;
 }

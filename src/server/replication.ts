@@ -109,6 +109,6 @@ export async function createReplication(
 /** Ends the Raft thread, and closes the files of the pages. */
 export async function stopReplication({ place, raft, store }: Replication): Promise<void> {
   await raft.stop();
-  store.memory.filed?.closeAtEnd();
+  store.memory.checkpoint?.closeAtEnd();
   await place.written();
 }

@@ -135,7 +135,7 @@ export class ServerOperations implements Operations {
       subscriptions: this.#modules.subscriptions.counts,
       databases: await this.databases(),
       clientBytes: gateway.shared.clientMemory.heldBytes,
-      pageBytes: store.memory.presentPages * PAGE_BYTES,
+      pageBytes: store.memory.residentPages * PAGE_BYTES,
       sqlThreads: sql.threads.size,
       freeDiskBytes: disk && disk.bavail * disk.bsize,
       process: this.#meter.sample(),

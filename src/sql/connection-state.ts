@@ -1,8 +1,7 @@
 import { DqliteError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { PageStore } from '../vfs/page-store.ts';
-import type { Database } from '../vfs/versions/database.ts';
+import { Database } from '../vfs/versions/database.ts';
 import type { SqliteConnection } from './connection.ts';
 import { outOfMemory } from './connection-errors.ts';
 import { isOnlyCompiled, type Settings } from './connection-settings.ts';
@@ -37,7 +36,7 @@ export function* readState(connection: SqliteConnection): InParts<ConnectionStat
   const temporary: TemporaryDatabase[] = [];
   if (!hasTemporary) return { customized, settings, temporary };
   for (const name of temporaryNames(connection)) {
-    const copy = storeOf(connection).create('');
+    const copy = new Database(connection.database.store.forCopies, '');
     try {
       const main = connection.core.open(copy);
       try {
@@ -91,7 +90,7 @@ function* writeTemporary(
   for (const { name, pages } of temporary) {
     const isPresent = present.delete(name);
     if (name !== 'temp') attach(connection, name, isPresent);
-    const copy = storeOf(connection).create('');
+    const copy = new Database(connection.database.store.forCopies, '');
     try {
       copy.restore(slices(pages));
       yield;
@@ -166,10 +165,6 @@ function* pagesOf(database: Database): InParts<Uint8Array> {
 
 function* slices(pages: Uint8Array): Iterable<Uint8Array> {
   for (let at = 0; at < pages.length; at += pageBytes) yield pages.subarray(at, at + pageBytes);
-}
-
-function storeOf({ database }: SqliteConnection): PageStore {
-  return database.store;
 }
 
 /** The names of all databases of a connection but the main one. */

@@ -1,6 +1,5 @@
 import { RepeatedLog } from './backing/repeated-log.ts';
-import { PageMemory } from './pool/page-memory.ts';
-import { Database } from './versions/database.ts';
+import { BufferPool, type BufferPoolDependencies } from './pool/buffer-pool.ts';
 import { Freeing } from './versions/freeing.ts';
 import { PageNodes } from './versions/page-map.ts';
 
@@ -17,6 +16,8 @@ export interface PageStoreLimits {
    * of changed pages may take as much again: so one transaction can change everything.
    */
   readonly allPages: number;
+  /** Writers wait for a checkpoint while a start has applied more of the log: see `RepeatedLog`. */
+  readonly repeatedLogBytes: number;
 }
 
 /**
@@ -41,18 +42,19 @@ const defaultLimits: PageStoreLimits = {
   entryPages: 128,
   databasePages: Number.POSITIVE_INFINITY,
   allPages: Number.POSITIVE_INFINITY,
+  repeatedLogBytes: Number.POSITIVE_INFINITY,
 };
 
 /** Why a database of `before` pages may not become `after` pages long. These are names of errors. */
 export function refusalOfGrowth(
   limits: PageStoreLimits,
-  room: PageCapacity,
+  capacity: PageCapacity,
   before: number,
   after: number,
 ): 'databaseFull' | 'memoryFull' | undefined {
   if (after <= before) return undefined;
   if (after > limits.databasePages) return 'databaseFull';
-  return after - before > room.growth ? 'memoryFull' : undefined;
+  return after - before > capacity.growth ? 'memoryFull' : undefined;
 }
 
 /** Why a transaction may not change another page. These are names of errors. */
@@ -71,7 +73,7 @@ export function refusalOfChange(
 /** What the databases of this server share: memory for pages, limits, and the permission to write. */
 export class PageStore {
   readonly limits: PageStoreLimits;
-  readonly memory = new PageMemory();
+  readonly memory: BufferPool;
   readonly nodes = new PageNodes();
   readonly freeing = new Freeing();
   /** Pages of all databases together, without old versions. */
@@ -81,27 +83,29 @@ export class PageStore {
   /** All members of the cluster know transactions in parts. */
   takesParts = false;
 
-  constructor(limits: Partial<PageStoreLimits> = {}) {
+  constructor(limits: Partial<PageStoreLimits> = {}, deps?: BufferPoolDependencies) {
     this.limits = { ...defaultLimits, ...limits };
+    this.repeatedLog = new RepeatedLog(this.limits.repeatedLogBytes);
+    this.memory = new BufferPool(deps);
     this.memory.mostFrames = this.limits.allPages;
   }
 
   /** How many pages the databases may grow, and how many they may change. */
-  get room(): PageCapacity {
+  get capacity(): PageCapacity {
     const { allPages } = this.limits;
-    const { livePages, unfiledPages } = this.memory;
+    const { livePages, dirtyPages } = this.memory;
     return {
-      growth: allPages - this.dataPages + livePages - unfiledPages,
-      changes: 2 * allPages - unfiledPages,
+      growth: allPages - this.dataPages + livePages - dirtyPages,
+      changes: 2 * allPages - dirtyPages,
       takesParts: this.takesParts,
     };
   }
 
   /** The same for a transaction whose pages go to the disk while they arrive. */
-  get roomOnDisk(): PageCapacity {
-    if (this.memory.spilled.createFile === undefined) return this.room;
+  get capacityOnDisk(): PageCapacity {
+    if (this.memory.deps.createSpillFile === undefined) return this.capacity;
     const unlimited = Number.POSITIVE_INFINITY;
-    return { ...this.room, growth: unlimited, changes: unlimited };
+    return { ...this.capacity, growth: unlimited, changes: unlimited };
   }
 
   /** Pages of all committed transactions so far. */
@@ -110,19 +114,19 @@ export class PageStore {
   checkpointedPages = Number.POSITIVE_INFINITY;
 
   /** The part of the log that the start of this server has applied again. */
-  readonly repeatedLog = new RepeatedLog();
+  readonly repeatedLog: RepeatedLog;
 
   /** So many pages have changed since the last checkpoint that writers should wait for the next one. */
   get awaitsCheckpoint(): boolean {
     if (this.repeatedLog.isTooLong) return true;
     const { allPages } = this.limits;
-    const isCrowded = this.memory.unfiledPages > allPages / 2;
+    const isCrowded = this.memory.dirtyPages > allPages / 2;
     return isCrowded && this.changedPages - this.checkpointedPages > allPages / 4;
   }
 
-  /** A new, empty database. `name` has one character for each byte. */
-  create(name: string): Database {
-    return new Database(this, name);
+  /** See `WriteStore`. */
+  get forCopies(): PageStore {
+    return this;
   }
 
   /** Pages in use by all versions of all databases and by open transactions. */

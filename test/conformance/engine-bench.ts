@@ -4,7 +4,7 @@ import type { Connection, Engine, Statement } from '../../src/sql/engine.ts';
 import { storageClass } from '../../src/sql/engine.ts';
 import type { CapturedPage } from '../../src/vfs/files/paged-database.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import type { Database } from '../../src/vfs/versions/database.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import type { Image } from '../../src/vfs/versions/image.ts';
 
 /** A value of SQL: a text is a string, a blob is a Buffer. */
@@ -77,7 +77,7 @@ export class Bench {
 
   constructor(make: EngineMaker, database?: (store: PageStore) => Database) {
     this.store.leading = true;
-    this.database = database?.(this.store) ?? this.store.create('db');
+    this.database = database?.(this.store) ?? new Database(this.store, 'db');
     this.engine = make();
   }
 

@@ -3,6 +3,7 @@ import type { SqliteConnection } from '../../src/sql/connection.ts';
 import type { Engine } from '../../src/sql/engine.ts';
 import { EngineBroken } from '../../src/sql/engine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import {
   Bench,
   codeOf,
@@ -123,7 +124,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
   t.test('a transaction with too many pages fails with 13 and leaves no pages behind', (t) => {
     const store = new PageStore({ transactionPages: 50 });
     store.leading = true;
-    const database = store.create('db');
+    const database = new Database(store, 'db');
     const connection = new TestConnection(make().connect(database));
     connection.run('CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT)');
     database.commitOldest();
@@ -155,7 +156,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
       (t) => {
         const store = new PageStore(limits);
         store.leading = true;
-        const database = store.create('db');
+        const database = new Database(store, 'db');
         const connection = new TestConnection(make().connect(database));
         const run = (sql: string): void => {
           connection.run(sql);
@@ -183,7 +184,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
     const store = new PageStore();
     store.leading = true;
     const engine = limited({ temporaryBytes: 2 * 1024 * 1024 });
-    const database = store.create('db');
+    const database = new Database(store, 'db');
     const connection = new TestConnection(engine.connect(database));
     connection.run('CREATE TEMP TABLE t(a INTEGER PRIMARY KEY, b TEXT)');
     t.equal(
@@ -201,7 +202,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
   t.test('too long statements and values fail with 18', (t) => {
     const store = new PageStore();
     const engine = limited({ statementBytes: 1000, valueBytes: 5000 });
-    const connection = new TestConnection(engine.connect(store.create('db')));
+    const connection = new TestConnection(engine.connect(new Database(store, 'db')));
     t.equal(
       codeOf(() => connection.run(`SELECT '${'x'.repeat(2000)}'`)),
       18,

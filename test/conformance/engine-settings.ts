@@ -1,4 +1,5 @@
 import type { Test } from 'tap';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { Bench, codeOf, type EngineMaker, failureOf, TestConnection } from './engine-bench.ts';
 
 /** The settings of a new connection, refused statements, and special names of databases. */
@@ -210,7 +211,7 @@ export function settingsConformance(t: Test, make: EngineMaker): void {
       'n'.repeat(504),
     ];
     const wrong = names.filter((name) => {
-      const database = bench.store.create(name);
+      const database = new Database(bench.store, name);
       const [first, second] = [bench.connect(database), bench.connect(database)];
       first.run('CREATE TABLE t(a)');
       const captured = database.speculativeCount === 1;
@@ -299,7 +300,7 @@ export function settingsConformance(t: Test, make: EngineMaker): void {
 
   t.test('each database has its own write lock and its own versions', (t) => {
     const bench = new Bench(make);
-    const other = bench.store.create('other');
+    const other = new Database(bench.store, 'other');
     const [a] = bench.connectAll(1) as [TestConnection];
     const b = bench.connect(other);
     a.run('BEGIN IMMEDIATE');

@@ -63,14 +63,14 @@ async function serverWithColdPages(t: Test): Promise<{ harness: Harness; disk: S
   if (database === undefined) throw new Error('the database exists');
   const disk = new SlowDisk();
   disk.pages.push(Buffer.alloc(pageBytes));
-  const filed = memory.openFile(disk.file(t), () => {});
+  const filed = memory.openCheckpoint(disk.file(t), () => {});
   for (let page = 1; page <= database.committedPageCount; page++) {
     const slot = database.slotOf(page, database.committed);
     const content = Buffer.from(memory.page(slot));
     filed.add(slot, disk.pages.push(content) - 1, crc(content));
   }
   memory.mostFrames = 1;
-  while (memory.presentPages > 10) memory.evictSurplus();
+  while (memory.residentPages > 10) memory.evictSurplus();
   memory.mostFrames = 10_000;
   // To open the database, SQLite reads its schema.
   const reader = await harness.open('cold');

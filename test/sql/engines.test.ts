@@ -2,6 +2,7 @@ import t from 'tap';
 import { engineNames, loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import type { WasmEngine } from '../../src/sql/engines/wasm-engine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { engineConformance } from '../conformance/engine.ts';
 
 for (const name of engineNames) {
@@ -19,7 +20,7 @@ t.test('both builds have the expected layout of values and functions in memory',
   for (const name of engineNames) {
     const store = new PageStore();
     const engine = loadEngine(name)() as WasmEngine;
-    engine.connect(store.create('probed'));
+    engine.connect(new Database(store, 'probed'));
     t.equal(engine.readsRowsFromMemory, true, name);
     t.equal(engine.guardsFunctions, true, name);
   }

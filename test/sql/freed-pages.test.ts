@@ -3,12 +3,13 @@ import { pageBytes } from '../../src/protocol/commands.ts';
 import { FreedPages, fewPages } from '../../src/replica/freed-pages.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 /** A database of which all pages but the first are free. */
 function freedDatabase() {
   const store = new PageStore();
-  const database = store.create('freed');
+  const database = new Database(store, 'freed');
   const pageOne = emptyDatabasePage();
   pageOne.writeUInt32BE(2 * fewPages - 1, 36);
   database.applyRemote([{ number: 1, content: pageOne }], 2 * fewPages);
@@ -34,7 +35,7 @@ t.test('a page that the disk has lost is no error for somebody who only counts',
     failed: () => t.fail('whoever needs the page reports it'),
     close: async () => {},
   };
-  const filed = memory.openFile(damaged, () => {});
+  const filed = memory.openCheckpoint(damaged, () => {});
   const slot = database.slotOf(1, database.committed);
   filed.add(slot, 1, 2);
   memory.eviction.evictOne(slot);

@@ -8,7 +8,7 @@ import { bytesOfPart, type SharedPart } from '../../src/protocol/shared-part.ts'
 import { restoreDatabases } from '../../src/replica/snapshot-reader.ts';
 import { snapshotOf } from '../../src/replica/snapshot-writer.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import type { Database } from '../../src/vfs/versions/database.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { drive } from '../support/drive.ts';
 
@@ -25,7 +25,7 @@ async function restore(bytes: Buffer, chunkBytes: number) {
   const clock = new VirtualClock();
   const databases = new Map<string, Database>();
   const open = (name: string) => {
-    const database = databases.get(name) ?? store.create(name);
+    const database = databases.get(name) ?? new Database(store, name);
     databases.set(name, database);
     return database;
   };
@@ -137,7 +137,7 @@ t.test(
   async (t) => {
     const store = new PageStore();
     const clock = new VirtualClock();
-    const database = store.create('large');
+    const database = new Database(store, 'large');
     const pageCount = 200;
     const first = Buffer.alloc(pageBytes);
     first.writeUInt32BE(pageCount, 28);

@@ -13,8 +13,8 @@ import { FakeConsensus } from '../support/fake-consensus.ts';
 
 const limits = { maxDatabases: 3, maxSpeculativeTransactions: 2, maxSpeculativePages: 10 };
 
-function setUp() {
-  const store = new PageStore();
+function setUp(pageLimits = {}) {
+  const store = new PageStore(pageLimits);
   const stopped: string[] = [];
   const clock = new VirtualClock();
   const machine = new SqlStateMachine({
@@ -337,11 +337,10 @@ t.test('a snapshot that cannot be read stops the state machine', async (t) => {
 });
 
 t.test('after a start writers wait while too much of the log is in no snapshot', async (t) => {
-  const { store, machine, consensus } = setUp();
   const entry = (mark: number): Buffer =>
     encodeFrames('data', [{ number: 1, content: pageOne(1, mark) }]);
   const bytes = entry(1).length;
-  store.repeatedLog.mostBytes = 2 * bytes;
+  const { machine, consensus } = setUp({ repeatedLogBytes: 2 * bytes });
   for (let mark = 1; mark <= 2; mark++) consensus.commitForeign(entry(mark));
   const early = machine.takeSnapshot();
   for (let mark = 3; mark <= 4; mark++) consensus.commitForeign(entry(mark));

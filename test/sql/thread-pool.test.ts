@@ -7,6 +7,7 @@ import {
   type ThreadPoolDependencies,
 } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 const none = new Uint8Array(0);
@@ -16,7 +17,7 @@ const counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };
 class Bench {
   readonly clock = new VirtualClock();
   readonly store = new PageStore();
-  readonly database = this.store.create('db');
+  readonly database = new Database(this.store, 'db');
   readonly threads: FakeThread[] = [];
   readonly pool: ThreadPool;
 

@@ -2,7 +2,7 @@ import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
 import { checkpointBlockBytes } from '../../src/storage/checkpoint/format.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
-import { LostPageError } from '../../src/vfs/backing/checkpoint-source.ts';
+import { LostPageError } from '../../src/vfs/backing/page-source.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Server, text, withCheckpoint } from './quick-server.ts';
 

@@ -4,9 +4,10 @@ import { encodePart, type Page, pageBytes } from '../../src/protocol/commands.ts
 import { decodePartHead, headBytesOf, mostPagesInLog } from '../../src/protocol/part-in-log.ts';
 import { Log } from '../../src/raft/log.ts';
 import type { Index } from '../../src/raft/types.ts';
-import { LogFile } from '../../src/vfs/backing/log-file.ts';
+import { type LogAccess, LogFile } from '../../src/vfs/backing/log-file.ts';
 import { LogRuns } from '../../src/vfs/backing/log-runs.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { logOn } from './log-on.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, entry, storeOn, vote } from './store-support.ts';
@@ -133,10 +134,9 @@ t.test('when the end of the log was replaced, its files are not used', async (t)
 
 t.test('a database has pages in the log until they are replaced or dropped', async (t) => {
   const { disk, log } = await longLog(30);
-  const store = new PageStore({ allPages: 256 });
   let opened = 0;
   const access = logOn(disk);
-  store.memory.spilled.logAccess = {
+  const logAccess: LogAccess = {
     ...access,
     open: (path) => {
       opened++;
@@ -145,7 +145,8 @@ t.test('a database has pages in the log until they are replaced or dropped', asy
     close: () => void opened--,
     failed: (cause) => t.fail(`${cause}`),
   };
-  const database = store.create('d');
+  const store = new PageStore({ allPages: 256 }, { logAccess });
+  const database = new Database(store, 'd');
   const apply = (count: number): void => {
     for (let index = 1; index <= count; index++) {
       const part = log.partOnDisk(index as Index);

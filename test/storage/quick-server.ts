@@ -66,7 +66,6 @@ export class Server {
     logMemoryBytes?: number,
   ) {
     this.disk = disk;
-    this.pages = new PageStore({ allPages: mostPages });
     this.store = storeOn(disk, directory, {
       trailingEntries: 4,
       spareSegments: 1,
@@ -90,7 +89,8 @@ export class Server {
       };
       return { ...file, read };
     };
-    this.pages.memory.spilled.logAccess = { ...logOn(disk), failed: end };
+    const logAccess = { ...logOn(disk), failed: end };
+    this.pages = new PageStore({ allPages: mostPages }, { logAccess });
     const isLater = readTurns !== undefined;
     const parts = { store: this.pages, openPageFile: isLater ? openLater : undefined };
     this.machine = machineFor(stopped, parts);
@@ -98,13 +98,13 @@ export class Server {
 
   /** Pages that are not in memory. */
   get absentPages(): number {
-    const { livePages, presentPages } = this.pages.memory;
-    return livePages - presentPages;
+    const { livePages, residentPages } = this.pages.memory;
+    return livePages - residentPages;
   }
 
   /** The process ends. */
   async stop(): Promise<void> {
-    this.pages.memory.closeFile();
+    this.pages.memory.closeCheckpoint();
     await this.store.close();
   }
 

@@ -85,7 +85,7 @@ async function crashAt(seed: number, operation: number): Promise<Run> {
     await next.stop();
   }
   // A server whose disk has crashed waits for the end of its start, and would wait for ever.
-  for (const server of servers) server.pages.memory.closeFile();
+  for (const server of servers) server.pages.memory.closeCheckpoint();
   return { failure, crashed: disk.crashed, quickStarts, absent, left };
 }
 

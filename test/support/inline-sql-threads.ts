@@ -5,6 +5,7 @@ import { StatementRunner } from '../../src/sql/thread/statement-runner.ts';
 import type { CreateSqlThread } from '../../src/sql/thread/thread-pool.ts';
 import { PageStore, type PageStoreLimits } from '../../src/vfs/page-store.ts';
 import { SharedPages } from '../../src/vfs/pool/shared-pages.ts';
+import { threadStore } from '../../src/vfs/versions/database-view.ts';
 
 function fails(): never {
   throw new Error('all pages are in memory');
@@ -17,7 +18,7 @@ export function inlineSqlThreads(
   limits: Partial<PageStoreLimits> = {},
 ): CreateSqlThread {
   return (events) => {
-    const store = new PageStore(limits);
+    const store = threadStore(new PageStore(limits).limits, fails);
     let ended = false;
     const later = (run: () => void): void =>
       clock.nextTurn(() => {

@@ -3,12 +3,13 @@ import { seededRandom } from '../../src/base/random.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { changedSlots } from '../../src/vfs/versions/changed-pages.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 
 t.test('a copy that takes only changed pages stays equal to the database', (t) => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed);
     const store = new PageStore();
-    const database = store.create('db');
+    const database = new Database(store, 'db');
     const copy: (Buffer | undefined)[] = [];
     let since = -1;
     let pageCount = 1;

@@ -4,23 +4,24 @@ import { Worker } from 'node:worker_threads';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import type { FiledPages, PageFile } from '../../src/vfs/backing/checkpoint-source.ts';
+import type { CheckpointSource, PageFile } from '../../src/vfs/backing/checkpoint-source.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { PageMemory } from '../../src/vfs/pool/page-memory.ts';
+import { BufferPool } from '../../src/vfs/pool/buffer-pool.ts';
 import type { PageChanges } from '../../src/vfs/pool/shared-pages.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import type { ReaderData } from './shared-pages-worker.ts';
 
 interface Filed {
-  readonly filed: FiledPages;
+  readonly filed: CheckpointSource;
   readonly first: number;
-  readonly memory: PageMemory;
+  readonly memory: BufferPool;
   readonly reads: { now: number; later: number };
   readonly released: string[];
 }
 
 /** Pages in a file, from its second block on, each filled with its number. Every third one was never written. */
 function filedPages(count: number, change: Partial<PageFile> = {}): Filed {
-  const memory = new PageMemory();
+  const memory = new BufferPool();
   const reads = { now: 0, later: 0 };
   const readNow: PageFile['readNow'] = (target, offset) => {
     for (let at = 0; at < target.length; at++) {
@@ -44,8 +45,8 @@ function filedPages(count: number, change: Partial<PageFile> = {}): Filed {
     ...change,
   };
   const released: string[] = [];
-  const filed = memory.openFile(file, () => released.push('first'));
-  const first = memory.takeRow(count);
+  const filed = memory.openCheckpoint(file, () => released.push('first'));
+  const first = memory.slots.takeRow(count);
   for (let at = 0; at < count; at++) {
     if (at % 3 === 2) memory.give(first + at);
     else filed.add(first + at, at + 1, (at + 1) & 0xff);
@@ -65,14 +66,14 @@ const always = (): boolean => true;
 
 t.test('a page is read when it is used for the first time, or in the background', async (t) => {
   const { filed, first, memory, reads } = filedPages(1000);
-  t.same([memory.livePages, memory.presentPages], [667, 0]);
+  t.same([memory.livePages, memory.residentPages], [667, 0]);
   t.equal(memory.page(first + 6)[9], 7);
   t.equal(memory.page(first + 6)[9], 7);
-  t.same([memory.presentPages, reads], [1, { now: 1, later: 0 }]);
-  t.equal(memory.glimpse(first + 7)[9], 8);
-  t.equal(memory.presentPages, 1, 'who reads everything brings no page into memory');
+  t.same([memory.residentPages, reads], [1, { now: 1, later: 0 }]);
+  t.equal(memory.readUncached(first + 7)[9], 8);
+  t.equal(memory.residentPages, 1, 'who reads everything brings no page into memory');
   await filed.readAhead(always, () => setImmediate());
-  t.notOk(filed.hasAbsent);
+  t.notOk(filed.hasNonResident);
   for (const at of [0, 1, 999]) t.equal(memory.page(first + at)[0], (at + 1) & 0xff);
   t.equal(reads.now, 2);
 });
@@ -88,7 +89,7 @@ t.test('the page of a slot that was given back is not read', async (t) => {
   memory.page(slot).fill(0xee);
   await reading;
   t.equal(memory.page(slot)[0], 0xee);
-  t.same([memory.presentPages, filed.count, reads], [1, 0, { now: 0, later: 1 }]);
+  t.same([memory.residentPages, memory.sources.pageCount, reads], [1, 0, { now: 0, later: 1 }]);
 });
 
 t.test('a damaged page is given to nobody', async (t) => {
@@ -122,14 +123,14 @@ t.test('pages leave a full memory, but only those that are in the file', (t) => 
   for (const [i, slot] of own.entries()) {
     if (memory.page(slot)[0] !== ((i + 1) & 0xff)) t.fail('the page of a new slot has changed');
   }
-  const filedInMemory = memory.presentPages - own.length;
+  const filedInMemory = memory.residentPages - own.length;
   t.ok(own.length > 400 && filedInMemory < 1024, `${own.length} new pages and ${filedInMemory}`);
   t.end();
 });
 
 t.test('another thread copies only pages that stay in memory', (t) => {
   const store = new PageStore();
-  const database = store.create('data');
+  const database = new Database(store, 'data');
   const first = Buffer.alloc(pageBytes);
   first.writeUInt32BE(2, 28);
   database.applyRemote([
@@ -138,7 +139,7 @@ t.test('another thread copies only pages that stay in memory', (t) => {
   ]);
   const image = database.pinCommitted();
   t.equal(image.runsOf([1, 2], false)?.length, 1);
-  const filed = store.memory.openFile(noFile, () => {});
+  const filed = store.memory.openCheckpoint(noFile, () => {});
   t.equal(image.runsOf([1, 2], false), undefined, 'the checkpoint may soon have the pages');
   t.equal(image.runsOf([1, 2], true)?.length, 1);
   filed.add(database.slotOf(2, database.committed), 1, 2);
@@ -160,7 +161,7 @@ t.test('blocks that an old version needs stay in the file until it has ended', (
   t.same(released, ['first']);
   filed.follow([], () => released.push('third'));
   t.same(released, ['first', 'second']);
-  memory.closeFile();
+  memory.closeCheckpoint();
   t.same(released, ['first', 'second', 'third']);
   t.end();
 });
@@ -191,8 +192,7 @@ t.test('other threads read while pages leave the memory and come back', async (t
     nodes: [],
     spares: [],
     reader,
-    file: memory.fileWords,
-    log: [],
+    sources: memory.sources.shared,
     spill: undefined,
   };
   const stop = new Int32Array(new SharedArrayBuffer(8));

@@ -7,9 +7,9 @@ import { slotsPerGroup } from '../../src/vfs/backing/slot-table.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { SharedPages } from '../../src/vfs/pool/shared-pages.ts';
 import { changedPages } from '../../src/vfs/versions/changed-pages.ts';
-import type { Database } from '../../src/vfs/versions/database.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { slotOf } from '../../src/vfs/versions/page-map.ts';
-import { publishFiled } from '../../src/vfs/versions/publish-steps.ts';
+import { publishCheckpointed } from '../../src/vfs/versions/publish-steps.ts';
 import type { Version } from '../../src/vfs/versions/version.ts';
 
 /** Whole groups of slots, a group with pages that were never written, and a short one. */
@@ -45,9 +45,9 @@ function started(): { database: Database; places: Uint32Array; store: PageStore 
     places.set([blockOf(page), blockOf(page) % 1000], 2 * (page - 1));
   }
   const store = new PageStore({ allPages: 2048 });
-  const database = store.create('db');
-  const filed = store.memory.openFile(file, () => {});
-  Array.from(publishFiled(database, { name: 'db', pageCount, places }, filed));
+  const database = new Database(store, 'db');
+  const filed = store.memory.openCheckpoint(file, () => {});
+  Array.from(publishCheckpointed(database, { name: 'db', pageCount, places }, filed));
   database.commitOldest();
   return { database, places, store };
 }
@@ -68,15 +68,14 @@ function marks(database: Database, version: Version, pages: readonly number[]): 
     slabs: memory.frames.changesSince(0),
     nodes: [],
     spares: [],
-    log: [],
     spill: undefined,
     reader: new Int32Array(1),
-    file: memory.fileWords,
+    sources: memory.sources.shared,
   });
   const slots = pages.map((page) => slotOf(nodes.blocks, version, page));
   return [
     slots.map((slot) => slot && markOf(thread.page(slot))),
-    slots.map((slot) => slot && markOf(memory.glimpse(slot))),
+    slots.map((slot) => slot && markOf(memory.readUncached(slot))),
   ];
 }
 
@@ -100,7 +99,7 @@ t.test('each page of a large database is read from its block', (t) => {
   const all = Array.from({ length: pageCount }, (_, i) => i + 1);
   const wrong = all.filter((page) => {
     const slot = database.slotOf(page, database.committed);
-    return (slot && store.memory.placeOf(slot)[0]) !== blockOf(page);
+    return (slot && store.memory.slots.blockOf(slot)) !== blockOf(page);
   });
   same(t, wrong, []);
   const wanted = sample.map(blockOf);
@@ -144,6 +143,6 @@ t.test('a large database gives all its slots back', (t) => {
   const { database, store } = started();
   change(database, sample);
   database.close();
-  same(t, [store.memory.livePages, store.memory.filed?.count], [0, 0]);
+  same(t, [store.memory.livePages, store.memory.sources.pageCount], [0, 0]);
   t.end();
 });

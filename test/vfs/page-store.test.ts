@@ -7,12 +7,12 @@ import { TemporaryFile } from '../../src/vfs/files/temporary-file.ts';
 import { TemporarySpace } from '../../src/vfs/files/temporary-space.ts';
 import { claimedPageCount, emptyDatabasePage, presentToSqlite } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { PageMemory } from '../../src/vfs/pool/page-memory.ts';
-import type { Database } from '../../src/vfs/versions/database.ts';
+import { BufferPool } from '../../src/vfs/pool/buffer-pool.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import type { Version } from '../../src/vfs/versions/version.ts';
 
 t.test('pages come from slabs of 1 MiB and are recycled', (t) => {
-  const slabs = new PageMemory();
+  const slabs = new BufferPool();
   const slots = Array.from({ length: 300 }, () => slabs.take());
   const pages = slots.map((slot) => slabs.page(slot));
   t.same([slabs.livePages, slabs.reservedBytes], [300, 2 * 1024 * 1024]);
@@ -24,7 +24,7 @@ t.test('pages come from slabs of 1 MiB and are recycled', (t) => {
 });
 
 t.test('slabs without a page in use are given back, others stay', (t) => {
-  const slabs = new PageMemory();
+  const slabs = new BufferPool();
   const slots = Array.from({ length: 40 * 256 }, () => slabs.take());
   const kept = slots.filter((_, i) => i % 2560 === 0);
   const marks = kept.map((slot, i) => slabs.page(slot).fill(i));
@@ -41,17 +41,16 @@ t.test('slabs without a page in use are given back, others stay', (t) => {
 t.test(
   'another thread learns which slabs there are, and nothing keeps those that were given back',
   (t) => {
-    const memory = new PageMemory();
     const seen: (ArrayBufferLike | undefined)[] = [];
     const givenBack = new Set<ArrayBufferLike>();
-    memory.onGivenBack = (slab) => givenBack.add(slab);
+    const memory = new BufferPool({ onGivenBack: (slab) => givenBack.add(slab) });
     let known = 0;
     for (let round = 0; round < 5; round++) {
       const slots = Array.from({ length: 64 * 256 }, () => memory.take());
       for (const { index, slab } of memory.frames.changesSince(known)) seen[index] = slab;
       known = memory.frames.changeCount;
       const last = slots.at(-1) ?? 0;
-      t.equal(seen[Math.floor((memory.placeOf(last)[0] - 1) / 256)], memory.page(last).buffer);
+      t.equal(seen[Math.floor((memory.slots.frameOf(last) - 1) / 256)], memory.page(last).buffer);
       for (const slot of slots) memory.give(slot);
     }
     const kept = memory.frames.changesSince(0).filter(({ slab }) => slab !== undefined);
@@ -65,7 +64,7 @@ t.test(
 t.test('random transactions, pins, drops and commits show every version its own pages', (t) => {
   const random = seededRandom(7);
   const store = new PageStore();
-  const database = store.create('db');
+  const database = new Database(store, 'db');
   const pins: { version: Version; expected: Map<number, number> }[] = [];
   let committed = new Map([[1, 0]]);
   let chain: Map<number, number>[] = [];
@@ -102,7 +101,7 @@ t.test('random transactions, pins, drops and commits show every version its own 
 
 t.test('a long reader costs one old version of each page, however many follow', (t) => {
   const store = new PageStore();
-  const database = store.create('db');
+  const database = new Database(store, 'db');
   const reader = database.pinCommitted();
   for (let i = 0; i < 1000; i++) {
     database.applyRemote([{ number: 1, content: emptyDatabasePage() }]);
@@ -115,7 +114,7 @@ t.test('a long reader costs one old version of each page, however many follow', 
 });
 
 t.test('applied pages say how large the database is, by page 1 or by their numbers', (t) => {
-  const database = new PageStore().create('db');
+  const database = new Database(new PageStore(), 'db');
   const page = Buffer.alloc(4096, 3);
   const sized = (count: number) => {
     const pageOne = emptyDatabasePage();
@@ -139,7 +138,7 @@ t.test('applied pages say how large the database is, by page 1 or by their numbe
 
 t.test('an image replaces everything, and what is pinned stays', (t) => {
   const store = new PageStore();
-  const database = store.create('db');
+  const database = new Database(store, 'db');
   const before = database.pinCommitted();
   const image = [emptyDatabasePage(), Buffer.alloc(4096, 1), Buffer.alloc(4096, 2)];
   database.restore(image);
@@ -154,7 +153,7 @@ t.test('an image replaces everything, and what is pinned stays', (t) => {
 t.test('after a loss of leadership a write transaction cannot read, write or commit', (t) => {
   const store = new PageStore();
   store.leading = true;
-  const database = store.create('db');
+  const database = new Database(store, 'db');
   const file = new MainFile(database);
   const memory = Buffer.alloc(4096);
   t.same([file.lock(lockLevel.shared), file.lock(lockLevel.reserved)], [0, 0]);

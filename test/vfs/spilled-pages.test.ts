@@ -3,17 +3,16 @@ import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { NodeScratchFile } from '../../src/storage/disk/scratch-file.ts';
-import { LostPageError } from '../../src/vfs/backing/checkpoint-source.ts';
+import { LostPageError } from '../../src/vfs/backing/page-source.ts';
 import type { SpillFile } from '../../src/vfs/backing/transaction-source.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 
 /** A store with memory for 2048 pages, of which one transaction gets 1024. */
 function storeWith(createFile: () => SpillFile): PageStore {
-  const store = new PageStore({ allPages: 2048 });
-  store.memory.spilled.createFile = createFile;
-  return store;
+  return new PageStore({ allPages: 2048 }, { createSpillFile: createFile });
 }
 
 const contentOf = (page: number, round: number): Uint8Array =>
@@ -33,6 +32,7 @@ t.test('parts from another server leave the memory, and their space comes back',
     const file = new NodeScratchFile(directory);
     const close = file.close.bind(file);
     return Object.assign(file, {
+      kind: 'file' as const,
       checksum: crc,
       failed: (cause: unknown) => t.fail(`${cause}`),
       close: () => {
@@ -41,7 +41,7 @@ t.test('parts from another server leave the memory, and their space comes back',
       },
     });
   });
-  const database = store.create('d');
+  const database = new Database(store, 'd');
   const { memory } = store;
   for (let round = 0; round < 2; round++) {
     for (let first = 2; first < 10_000; first += 128) {
@@ -49,8 +49,8 @@ t.test('parts from another server leave the memory, and their space comes back',
       await (database.untilCapacity() ?? setImmediate());
     }
     await until(
-      () => memory.presentPages < 3600,
-      () => `${memory.presentPages} pages are in memory`,
+      () => memory.residentPages < 3600,
+      () => `${memory.residentPages} pages are in memory`,
     );
     database.applyParts();
     let wrong = 0;
@@ -72,7 +72,7 @@ t.test('parts from another server leave the memory, and their space comes back',
     () => closed.length === 2,
     () => 'nobody needs the pages of the second round',
   );
-  t.equal(memory.spilled.count, 0);
+  t.equal(memory.sources.pageCount, 0);
 });
 
 t.test('a page that the disk has changed is not served, and ends the server', async (t) => {
@@ -82,12 +82,16 @@ t.test('a page that the disk has changed is not served, and ends the server', as
   const store = storeWith(() => {
     const file = new NodeScratchFile(directory);
     files.push(file);
-    return Object.assign(file, { checksum: crc, failed: (cause: unknown) => failures.push(cause) });
+    return Object.assign(file, {
+      kind: 'file' as const,
+      checksum: crc,
+      failed: (cause: unknown) => failures.push(cause),
+    });
   });
-  const database = store.create('d');
+  const database = new Database(store, 'd');
   for (let first = 2; first < 4000; first += 128) database.applyPart(part(first, 0));
   await until(
-    () => store.memory.spilled.count > 2000,
+    () => store.memory.sources.pageCount > 2000,
     () => 'the pages leave the memory',
   );
   database.applyParts();

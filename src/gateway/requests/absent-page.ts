@@ -19,7 +19,7 @@ export function* pageHasCome(session: Session, open: OpenDatabase, waits: number
   threads.waitsForDisk = waits > 0 && slot === threads.fetchedSlot;
   threads.fetchedSlot = slot;
   if (threads.waitsForDisk) return true;
-  const { memory } = open.connection.database.store;
+  const { memory } = open.database.store;
   let hasCome = false;
   try {
     // A statement that needs many pages probably needs those behind them, too.

@@ -103,7 +103,7 @@ export function page(session: Session, { filename, format, number }: RequestOf<'
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
   const database = session.shared.machine.replicas.get(filename)?.database;
   const slot = number > 0 ? database?.slotOf(number, database.committed) : undefined;
-  const content = (slot && database?.store.memory.peek(slot)) || Buffer.alloc(0);
+  const content = (slot && database?.store.memory.tryRead(slot)) || Buffer.alloc(0);
   session.reply({ kind: 'page', content });
 }
 

@@ -60,10 +60,10 @@ function begin(
   if (open.inTransaction) throw DqliteError.of('openTransaction');
   const { database } = replicaOf(session, open);
   const { head, store } = database;
-  const { limits, roomOnDisk: room } = store;
+  const { limits, capacityOnDisk: capacity } = store;
   const refusal =
-    refusalOfChange(limits, room, pageCount - 1) ??
-    refusalOfGrowth(limits, room, head.pageCount, pageCount);
+    refusalOfChange(limits, capacity, pageCount - 1) ??
+    refusalOfGrowth(limits, capacity, head.pageCount, pageCount);
   if (refusal !== undefined) {
     throw DqliteError.of(refusal === 'transactionTooLarge' ? 'contentTooLarge' : refusal);
   }

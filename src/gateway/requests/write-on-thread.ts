@@ -2,7 +2,6 @@ import type { Timer } from '../../base/clock.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { BoundText } from '../../sql/thread/messages.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
-import type { WrittenPages } from '../../vfs/versions/database-view.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
@@ -84,7 +83,7 @@ function* writeBeside(write: Write): Steps<ThreadAnswer | 'again' | 'needs the l
     yield* accept(session, open, answer);
     return answer;
   }
-  forget(open, written);
+  written?.spill?.close();
   open.rowsSent = rowsSent;
   // Whoever writes to the same table will probably do it again.
   return changed === 1 ? 'again' : 'needs the lock';
@@ -118,12 +117,6 @@ function* resultBeside(write: Write): Steps<BesideResult | undefined> {
     // A failure may come from a row that is not committed yet.
     open.dependOn(running.version.number);
   }
-}
-
-/** The pages of a transaction are not needed. */
-function forget({ connection }: OpenDatabase, written: WrittenPages | undefined): void {
-  const { spilled } = connection.database.store.memory;
-  if (written?.spill !== undefined) spilled.close(written.spill);
 }
 
 /** Takes the lock for a write that runs for long, or stops it if it would have to run again anyway. */

@@ -34,14 +34,14 @@ export class NewContent {
 
   /** Takes the next pages. @throws DqliteError `notADatabase`, `temporaryDiskFull`, `memoryFull` */
   add(pages: Uint8Array): void {
-    const { memory, room } = this.#database.store;
+    const { memory, capacity } = this.#database.store;
     const count = pages.length / pageBytes;
     if (!Number.isInteger(count) || this.#slots.length + count > this.#pageCount) {
       throw new WireError(`${pages.length} bytes are not the next pages`);
     }
     if (this.#slots.length === 0 && !isPageOne(pages)) throw DqliteError.of('notADatabase');
-    if (count > room.changes) {
-      throw DqliteError.of(memory.spilled.createFile ? 'temporaryDiskFull' : 'memoryFull');
+    if (count > capacity.changes) {
+      throw DqliteError.of(memory.deps.createSpillFile ? 'temporaryDiskFull' : 'memoryFull');
     }
     for (let at = 0; at < pages.length; at += pageBytes) {
       const slot = memory.take();

@@ -6,6 +6,7 @@ import type { Replica } from '../../replica/replica.ts';
 import type { Connection, Engine, Prepared, Statement } from '../../sql/engine.ts';
 import { Savepoint } from '../../sql/savepoint.ts';
 import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
+import type { Database } from '../../vfs/versions/database.ts';
 import type { WrittenPages } from '../../vfs/versions/database-view.ts';
 import { type PublishSteps, publishWritten } from '../../vfs/versions/publish-steps.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -210,6 +211,10 @@ export class OpenDatabase implements ReadUser, WriteUser {
       if (!conditions.proven) yield* conditions.untilProven();
     }
     this.threads.start(this.connection, statement);
+  }
+
+  get database(): Database {
+    return this.#replica.database;
   }
 
   /** What the next write builds on. */

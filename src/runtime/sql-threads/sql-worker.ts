@@ -6,9 +6,9 @@ import { StatementRunner } from '../../sql/thread/statement-runner.ts';
 import { crc } from '../../storage/disk/crc.ts';
 import { NodeScratchFile } from '../../storage/disk/scratch-file.ts';
 import { logReading } from '../../storage/log/log-access.ts';
-import { PageStore, type PageStoreLimits } from '../../vfs/page-store.ts';
+import type { PageStoreLimits } from '../../vfs/page-store.ts';
 import { SharedPages } from '../../vfs/pool/shared-pages.ts';
-import { SpillWriter } from '../../vfs/pool/transaction-buffer.ts';
+import { threadStore } from '../../vfs/versions/database-view.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
 import { StatementPriority } from './statement-priority.ts';
@@ -33,13 +33,10 @@ function run(port: MessagePort, data: SqlThreadData): void {
   const { directory, engine, limits, pageLimits } = data;
   const priority = new StatementPriority();
   const turn = new StatementTurn(data.turn);
-  const store = new PageStore(pageLimits);
-  store.memory.mostFrames = store.memory.transactionFrames;
-  store.memory.spillWriter = new SpillWriter(crc);
   const all = { ...limits, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
-    store,
+    store: threadStore(pageLimits, crc),
     pages: new SharedPages({
       ...logReading,
       read: (...where) => turn.rest(() => logReading.read(...where)),

@@ -47,8 +47,7 @@ export class PooledThread {
       nodes: nodes.blocks.slice(this.#seenNodes).map(({ buffer }) => buffer as SharedArrayBuffer),
       spares: frames.takeSpares(this.usedSlabs),
       reader: this.reader,
-      file: memory.fileWords,
-      log: memory.spilled.logRuns.memory,
+      sources: memory.sources.shared,
     };
     this.usedSlabs = 0;
     this.seenSlabs = frames.changeCount;

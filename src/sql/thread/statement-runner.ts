@@ -2,9 +2,8 @@ import { DqliteError } from '../../base/errors.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
 import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
-import type { PageStore } from '../../vfs/page-store.ts';
 import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
-import { DatabaseView } from '../../vfs/versions/database-view.ts';
+import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
 import type { Connection, Counts, Engine, InParts, Statement } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
@@ -33,8 +32,7 @@ const keptMemoryBytes = 64 * 1024 * 1024;
 /** What a runner is made of. */
 export interface StatementRunnerDependencies {
   readonly engine: Engine;
-  /** The engine's store, for the pages that statements write. */
-  readonly store: PageStore;
+  readonly store: ThreadStore;
   readonly pages: SharedPages;
   readonly post: (message: FromSqlThread) => void;
   /** The file with this descriptor, for pages that the thread writes. */
@@ -62,7 +60,6 @@ export class StatementRunner {
 
   constructor(deps: StatementRunnerDependencies) {
     this.#deps = deps;
-    deps.store.leading = true;
   }
 
   run(job: Job): void {
@@ -84,9 +81,8 @@ export class StatementRunner {
 
   #useSpillFile(descriptor: number | undefined): void {
     const { spillFile, store } = this.#deps;
-    const { spillWriter } = store.memory;
-    if (spillWriter === undefined || spillWriter.file?.descriptor === descriptor) return;
-    spillWriter.file = descriptor === undefined ? undefined : spillFile?.(descriptor);
+    if (store.memory.spillFile?.descriptor === descriptor) return;
+    store.memory.spillFile = descriptor === undefined ? undefined : spillFile?.(descriptor);
   }
 
   /** @param before what earlier statements have taken of the text */

@@ -22,7 +22,7 @@ export interface SqlThreadEvents {
   /** The thread can run statements. It gets none before. */
   ready(): void;
   heard(message: FromSqlThread): void;
-  /** The thread cannot read the page of a slot: see `PageMemory.tryAgain`. */
+  /** The thread cannot read the page of a slot: see `BufferPool.tryAgain`. */
   cannotRead(slot: number): void;
   /** The thread has ended, also after `terminate`. */
   ended(): void;
@@ -81,9 +81,7 @@ export class ThreadPool implements SqlThreads {
   #starting: PooledThread | undefined;
   readonly #texts = new KnownTexts();
   /** Closes spill files whose pages were never published, because the client has gone. */
-  readonly #unused = new FinalizationRegistry<Spill>((spill) =>
-    this.#deps.store.memory.spilled.close(spill),
-  );
+  readonly #unused = new FinalizationRegistry<Spill>((spill) => spill.close());
   readonly #turns: Turns;
   #newestIsNext = true;
   #lastDatabase = 0;
@@ -223,7 +221,7 @@ export class ThreadPool implements SqlThreads {
 
   /** The file for the pages that a thread writes. It has one until it has used it. */
   #spillFor(thread: PooledThread): Spill | undefined {
-    thread.spill ??= this.#deps.store.memory.spilled.open();
+    thread.spill ??= this.#deps.store.memory.openSpill();
     return thread.spill;
   }
 
@@ -323,7 +321,7 @@ export class ThreadPool implements SqlThreads {
   #ended(thread: PooledThread): void {
     const { memory } = this.#deps.store;
     memory.eviction.readers.delete(thread.reader);
-    if (thread.spill !== undefined) memory.spilled.close(thread.spill);
+    thread.spill?.close();
     if (this.#retired.delete(thread)) {
       const [next] = this.#retired;
       next?.handle.terminate();

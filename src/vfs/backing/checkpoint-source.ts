@@ -1,12 +1,12 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import type { SlotTable } from './slot-table.ts';
-import { isSpilled, mostSpillFiles } from './spill-place.ts';
+import { LostPageError, type PageSource, type PageSources, sourceKind } from './page-source.ts';
+import { checkpointSourceId, type SlotTable } from './slot-table.ts';
 
 /*
- * Pages that lie in a file, the newest checkpoint of this server. They can leave the memory, and a page that is not there is absent until
+ * Pages that lie in the newest checkpoint of this server can leave the memory, and are non-resident until
  * somebody needs it. So a start reads no pages, and the databases can be larger than the memory.
  *
- * Only the main thread writes pages into frames. SQL threads read an absent page from the file for themselves: see `SharedPages`.
+ * Only the main thread writes pages into frames. SQL threads read a non-resident page from the file for themselves: see `SharedPages`.
  */
 
 /** The file with the pages. It has blocks of the size of a page. */
@@ -31,37 +31,10 @@ export interface PageFile {
   close(): Promise<void>;
 }
 
-/** What SQL threads know of the page file: four-byte words in shared memory, at these places. */
-export const fileWord = { descriptor: 0, answers: 1, lost: 2, spills: 3 } as const;
-
-/** From the word `spills` on there are the descriptors of the spill files. */
-export function newFileWords(): Int32Array {
-  const words = new Int32Array(new SharedArrayBuffer(4 * (fileWord.spills + mostSpillFiles)));
-  words[fileWord.descriptor] = -1;
-  return words;
-}
-
 /** Read at once: 128 KiB. Clients wait while the main thread checks and copies them. */
 const longestRun = 32;
-/** So many blocks without an absent page are read with a run, because another read takes longer. */
+/** A run reads through gaps of up to so many blocks: that is cheaper than a second read. */
 const longestGap = 8;
-
-/** A page is not in memory, and who needs it does not want to wait for the disk. */
-export class AbsentPageError extends Error {
-  readonly slot: number;
-
-  constructor(slot: number) {
-    super('a page is not in memory');
-    this.slot = slot;
-  }
-}
-
-/** A page that somebody needs cannot be read. */
-export class LostPageError extends Error {
-  constructor() {
-    super('a page of a database cannot be read from the disk');
-  }
-}
 
 /** A checkpoint whose blocks must stay in the file. */
 interface Held {
@@ -70,26 +43,22 @@ interface Held {
   release(): void;
 }
 
-/** The memory for filed pages. */
-export interface FiledSlots {
-  readonly table: SlotTable;
-  /** See `fileWord`. */
-  readonly words: Int32Array;
-  /** Writes an absent page into memory. */
+/** The buffer pool, as its checkpoint needs it. */
+interface Pool {
+  readonly sources: PageSources;
+  /** Writes a non-resident page into memory. */
   readonly fill: (slot: number, page: Uint8Array) => void;
-  /** The page of this slot is in a spill file, and is not needed there any more. */
-  readonly unspill: (slot: number) => void;
 }
 
-/** The pages in the page file, on the main thread. */
-export class FiledPages {
+/** The pages in the checkpoint, on the main thread. */
+export class CheckpointSource implements PageSource {
   readonly #file: PageFile;
-  readonly #slots: FiledSlots;
+  readonly #pool: Pool;
+  readonly #slots: SlotTable;
   /** For each block of the file the slot with this content. 0: there is none. Slots in `#unlisted` may be missing. */
   #slotAt: Int32Array;
   /** Slots that follow each other. A start has more urgent work than to list them. */
   #unlisted: { readonly first: number; readonly count: number }[] = [];
-  #count = 0;
   #held: Held[];
   /** Blocks that only old versions need. */
   readonly #old = new Map<number, Held>();
@@ -97,18 +66,15 @@ export class FiledPages {
   #closed = false;
 
   /** @param release the checkpoint with the first pages is not needed any more */
-  constructor(file: PageFile, slots: FiledSlots, release: () => void) {
+  constructor(file: PageFile, pool: Pool, release: () => void) {
     this.#file = file;
-    this.#slots = slots;
+    this.#pool = pool;
+    this.#slots = pool.sources.slots;
     this.#slotAt = new Int32Array(Math.max(1024, Math.ceil((file.sizeBytes ?? 0) / pageBytes)));
     this.#held = [{ left: 0, release }];
-    slots.words[fileWord.descriptor] = file.descriptor ?? -1;
-    slots.words[fileWord.lost] = 0;
-  }
-
-  /** Slots whose content is in the file. */
-  get count(): number {
-    return this.#count;
+    const { descriptor } = file;
+    const kind = descriptor === undefined ? sourceKind.closed : sourceKind.file;
+    pool.sources.open(checkpointSourceId, this, kind, descriptor);
   }
 
   /** See `PageFile`. */
@@ -117,26 +83,22 @@ export class FiledPages {
   }
 
   /** Some pages are not in memory. */
-  get hasAbsent(): boolean {
+  get hasNonResident(): boolean {
     this.#listAll();
-    return this.#absentFrom(1) > 0;
+    return this.#nonResidentFrom(1) > 0;
   }
 
   /** The content of a slot is in this block. */
   add(slot: number, block: number, checksum: number): void {
-    const { table } = this.#slots;
-    if (isSpilled(table.blockOf(slot))) this.#slots.unspill(slot);
-    else this.#leave(slot);
-    table.setBlock(slot, block, checksum);
+    this.#pool.sources.place(slot, checkpointSourceId, block, checksum);
     if (block >= this.#slotAt.length) this.#slotAt = longer(this.#slotAt, block);
     this.#slotAt[block] = slot;
-    this.#count++;
   }
 
-  /** The same for `count` new slots that follow each other. They have come with their places: see `PageMemory.takeRow`. */
+  /** The same for `count` new slots that follow each other. They have come with their places: see `SlotTable.takeRow`. */
   addNew(first: number, count: number): void {
     this.#unlisted.push({ first, count });
-    this.#count += count;
+    this.#pool.sources.pageCount += count;
   }
 
   /** Finds the slot of each block, with pauses. Otherwise `follow` does it at once, and with millions of pages clients notice that. */
@@ -154,21 +116,14 @@ export class FiledPages {
   /** Lists one row of slots. They may have other blocks by now, or none. */
   #listSome(): void {
     const { count, first } = this.#unlisted.pop() ?? { first: 0, count: 0 };
-    const { table } = this.#slots;
     let slotAt = this.#slotAt;
     for (let slot = first; slot < first + count; slot++) {
-      const block = table.blockOf(slot);
-      if (block <= 0) continue;
+      if (this.#slots.sourceOf(slot) !== checkpointSourceId) continue;
+      const block = this.#slots.blockOf(slot);
       if (block >= slotAt.length) slotAt = longer(slotAt, block);
       slotAt[block] = slot;
     }
     this.#slotAt = slotAt;
-  }
-
-  /** The slot is free: nobody needs its page any more. */
-  forget(slot: number): void {
-    this.#leave(slot);
-    this.#slots.table.setBlock(slot, 0, 0);
   }
 
   /**
@@ -187,74 +142,73 @@ export class FiledPages {
     this.#releaseUnused();
   }
 
-  /** The page of a slot, for this turn. @throws LostPageError */
   read(slot: number): Uint8Array {
-    const block = this.#slots.table.blockOf(slot);
-    if (block <= 0 || this.#closed) throw new LostPageError();
-    let read = 0;
     let cause: unknown;
     try {
-      read = this.#file.readNow(this.#page, block * pageBytes);
+      if (this.#readNow(slot)) return this.#page;
     } catch (error) {
       cause = error;
     }
-    if (read === pageBytes && this.#isRight(slot, this.#page)) return this.#page;
     const rescued = this.#rescue(slot);
     if (rescued !== undefined) return rescued;
-    this.#lose(block, cause);
+    const offset = this.#slots.blockOf(slot) * pageBytes;
+    this.close();
+    this.#file.failed(offset, cause);
     throw new LostPageError();
   }
 
-  /** The same for other servers: they can ask somebody else. Undefined: the page cannot be read. */
-  peek(slot: number): Uint8Array | undefined {
-    const block = this.#slots.table.blockOf(slot);
-    if (block <= 0 || this.#closed) return undefined;
+  tryRead(slot: number): Uint8Array | undefined {
     try {
-      const read = this.#file.readNow(this.#page, block * pageBytes);
-      return read === pageBytes && this.#isRight(slot, this.#page) ? this.#page : undefined;
+      return this.#readNow(slot) ? this.#page : undefined;
     } catch {
       return undefined;
     }
   }
 
+  copy(slots: readonly number[], target: Uint8Array): undefined {
+    for (const [at, slot] of slots.entries()) target.set(this.read(slot), at * pageBytes);
+  }
+
+  /** Returns false when the block does not have the page. */
+  #readNow(slot: number): boolean {
+    const read = this.#file.readNow(this.#page, this.#slots.blockOf(slot) * pageBytes);
+    return read === pageBytes && this.#isRight(slot, this.#page);
+  }
+
   /** Gets a page that the disk has lost from another server. */
   #rescue(slot: number): Uint8Array | undefined {
-    const page = this.#file.rescue?.(this.#slots.table.checksumOf(slot));
+    const page = this.#file.rescue?.(this.#slots.checksumOf(slot));
     return page?.length === pageBytes && this.#isRight(slot, page) ? page : undefined;
   }
 
   /**
-   * Lets the page of a slot come into memory while the thread does other work, and up to `count` - 1 absent pages that lie behind it in
+   * Lets the page of a slot come into memory while the thread does other work, and up to `count` - 1 non-resident pages that lie behind it in
    * the file. When the disk has lost the page, `read` tells it.
    */
   async fetch(slot: number, count: number): Promise<void> {
-    const block = this.#slots.table.blockOf(slot);
-    if (block <= 0 || this.#closed || this.#slots.table.frameOf(slot) !== 0) return;
+    if (this.#pool.sources.of(slot) !== this || this.#slots.frameOf(slot) !== 0) return;
+    const block = this.#slots.blockOf(slot);
     this.#slotAt[block] = slot;
     await this.#readRun(block, Buffer.allocUnsafe(Math.min(count, longestRun) * pageBytes));
   }
 
-  /** Reads absent pages in the order of the file, until none is absent, `hasCapacity` returns false, or the file is closed. */
+  /** Reads non-resident pages in the order of the file, until none is non-resident, `hasCapacity` returns false, or the file is closed. */
   async readAhead(hasCapacity: () => boolean, pause: () => Promise<void>): Promise<void> {
     await this.listInSteps(pause);
     const buffer = Buffer.alloc(longestRun * pageBytes);
-    for (let next = this.#absentFrom(1); next > 0; next = this.#absentFrom(next)) {
+    for (let next = this.#nonResidentFrom(1); next > 0; next = this.#nonResidentFrom(next)) {
       if (this.#closed || !hasCapacity()) return;
       next = await this.#readRun(next, buffer);
       await pause();
     }
   }
 
-  /** Nothing is read from the file any more. Absent pages are lost, the others are only in memory. */
+  /** Nothing is read from the file any more. Non-resident pages are lost, the others are only in memory. */
   close(): void {
     if (this.#closed) return;
     this.#listAll();
-    const { table } = this.#slots;
-    for (const slot of this.#slotAt) {
-      if (slot !== 0) table.setBlock(slot, table.frameOf(slot) === 0 ? -1 : 0, 0);
-    }
-    this.#count = 0;
     this.closeAtEnd();
+    for (const slot of this.#slotAt) if (slot !== 0) this.#pool.sources.forget(slot);
   }
 
   /** The same when the server ends. The slots keep their places: changing millions of them would take more than a second. */
@@ -262,17 +216,13 @@ export class FiledPages {
     if (this.#closed) return;
     this.#closed = true;
     this.#unlisted = [];
-    Atomics.store(this.#slots.words, fileWord.lost, 1);
+    this.#pool.sources.close(checkpointSourceId);
     this.#file.close().catch(() => {});
     for (const { release } of this.#held.splice(0)) release();
   }
 
-  /** The block of a slot does not count any more. */
-  #leave(slot: number): void {
-    const block = this.#slots.table.blockOf(slot);
-    if (block <= 0) return;
+  release(block: number): void {
     this.#slotAt[block] = 0;
-    this.#count--;
     const held = this.#old.get(block);
     if (held === undefined) return;
     this.#old.delete(block);
@@ -297,14 +247,14 @@ export class FiledPages {
     const read = await this.#file.read(run, first * pageBytes).catch(() => 0);
     for (let block = first; block < end && !this.#closed; block++) {
       // While the disk was read, the page may have come in another way, or its slot may have become free.
-      if (!this.#isAbsent(block)) continue;
+      if (!this.#isNonResident(block)) continue;
       const slot = this.#slotAt[block] ?? 0;
       const from = (block - first) * pageBytes;
       const page = run.subarray(from, Math.min(from + pageBytes, read));
       const isRight = page.length === pageBytes && this.#isRight(slot, page);
       // The block may have got another page while the disk was read. Otherwise the page is damaged.
       const right = isRight ? page : this.#readAgain(slot);
-      if (right !== undefined) this.#slots.fill(slot, right);
+      if (right !== undefined) this.#pool.fill(slot, right);
     }
     return end;
   }
@@ -319,25 +269,18 @@ export class FiledPages {
   }
 
   #isRight(slot: number, page: Uint8Array): boolean {
-    return this.#file.checksum(page) === this.#slots.table.checksumOf(slot);
+    return this.#file.checksum(page) === this.#slots.checksumOf(slot);
   }
 
-  /** `cause`: why the disk has not read the page. */
-  #lose(block: number, cause: unknown): void {
-    if (this.#closed) return;
-    this.close();
-    this.#file.failed(block * pageBytes, cause);
-  }
-
-  #isAbsent(block: number): boolean {
+  #isNonResident(block: number): boolean {
     const slot = this.#slotAt[block] ?? 0;
-    return slot !== 0 && this.#slots.table.frameOf(slot) === 0;
+    return slot !== 0 && this.#slots.frameOf(slot) === 0;
   }
 
-  /** The first block from here on with an absent page. 0: there is none. */
-  #absentFrom(first: number): number {
+  /** The first block from here on with a non-resident page. 0: there is none. */
+  #nonResidentFrom(first: number): number {
     for (let block = first; block < this.#slotAt.length; block++) {
-      if (this.#isAbsent(block)) return block;
+      if (this.#isNonResident(block)) return block;
     }
     return 0;
   }
@@ -345,7 +288,7 @@ export class FiledPages {
   #endOfRun(first: number, longest: number): number {
     let end = first + 1;
     for (let at = end; at < first + longest && at - end < longestGap; at++) {
-      if (this.#isAbsent(at)) end = at + 1;
+      if (this.#isNonResident(at)) end = at + 1;
     }
     return end;
   }

@@ -1,7 +1,7 @@
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesInLog } from '../../protocol/part-in-log.ts';
-import { inLog, LogReader, type LogReading, type LogRuns, logChecksum } from './log-runs.ts';
-import type { SpillFile } from './transaction-source.ts';
+import { LogReader, type LogReading, type LogRuns } from './log-runs.ts';
+import type { TransactionFile } from './transaction-source.ts';
 
 /** How the main thread reads the log. */
 export interface LogAccess extends LogReading {
@@ -14,9 +14,9 @@ export interface LogAccess extends LogReading {
   readonly failed: (cause: unknown) => void;
 }
 
-/** The pages of one transaction in the log, as a spill file to which nobody writes. */
-export class LogFile implements SpillFile {
-  readonly descriptor = inLog;
+/** The pages of one transaction in the log. */
+export class LogFile implements TransactionFile {
+  readonly kind = 'log';
   readonly #runs: LogRuns;
   readonly #access: LogAccess;
   readonly #reader: LogReader;
@@ -34,9 +34,6 @@ export class LogFile implements SpillFile {
     this.#opened.set(segment.path, descriptor);
     return this.#runs.add({ descriptor, batchAt, batchBytes, pagesAt, count });
   }
-
-  /** `read` checks the pages itself. */
-  readonly checksum = (): number => logChecksum;
 
   failed(cause: unknown): void {
     this.#access.failed(cause);
@@ -57,16 +54,6 @@ export class LogFile implements SpillFile {
       this.read(target.subarray(at, at + pageBytes), offset + at);
     }
   }
-
-  write(): boolean {
-    return false;
-  }
-
-  async writeLater(): Promise<boolean> {
-    return false;
-  }
-
-  truncate(): void {}
 
   close(): void {
     for (const descriptor of this.#opened.values()) this.#access.close(descriptor);

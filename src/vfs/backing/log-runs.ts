@@ -6,11 +6,6 @@ import { mostPagesInLog } from '../../protocol/part-in-log.ts';
  * transaction. All threads know where the runs are, and read them. The pages have numbers like the blocks of a spill file.
  */
 
-/** Stands for the descriptor of a spill file whose pages are in the log. */
-export const inLog = -2;
-/** Stands for the checksum of a page there. `LogReader` knows the real one. */
-export const logChecksum = 1;
-
 /** A run of pages in a file of the log. */
 export interface LogRun {
   readonly descriptor: number;

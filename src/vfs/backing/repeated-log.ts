@@ -5,11 +5,15 @@
  * Later nobody waits for this reason: then the server has all the time for its checkpoints.
  */
 export class RepeatedLog {
-  /** Writers wait while there is more. */
-  mostBytes = Number.POSITIVE_INFINITY;
+  readonly #mostBytes: number;
   #bytes = 0;
   #storedBytes = 0;
   #isOver = false;
+
+  /** @param mostBytes writers wait while there is more */
+  constructor(mostBytes: number) {
+    this.#mostBytes = mostBytes;
+  }
 
   /** The start has applied an entry of this size. Pages that it leaves in the log do not count. */
   add(bytes: number): void {
@@ -36,6 +40,6 @@ export class RepeatedLog {
   }
 
   get isTooLong(): boolean {
-    return this.#bytes - this.#storedBytes > this.mostBytes;
+    return this.#bytes - this.#storedBytes > this.#mostBytes;
   }
 }

@@ -1,13 +1,25 @@
 /*
  * A slot is the name of a page's content. Page maps hold slots. The slot table tells where the content is: in a frame of the memory, in
- * a block of the page file, or in both. All threads read the table; only the main thread changes it.
+ * a block of a `PageSource`, or in both. All threads read the table; only the main thread changes it.
  */
+
+/** The source id of a page that is only in memory. */
+export const noSource = 0;
+export const checkpointSourceId = 1;
+
+/** Where the disk has a page. */
+export interface PagePlace {
+  /** The id of a `PageSource`. */
+  readonly source: number;
+  readonly block: number;
+  readonly checksum: number;
+}
 
 const groupBits = 16;
 export const slotsPerGroup = 2 ** groupBits;
 const groupMask = slotsPerGroup - 1;
 const columnBytes = 4 * slotsPerGroup;
-const groupBytes = 3 * columnBytes + slotsPerGroup;
+const groupBytes = 3 * columnBytes + 2 * slotsPerGroup;
 
 /** The shared memory of a `SlotGroup`. An SQL thread makes its own `SlotGroup` from it. */
 export interface SharedGroup {
@@ -24,8 +36,10 @@ export class SlotGroup {
   readonly shared: SharedGroup;
   /** 0: the content is not in memory. */
   readonly frames: Int32Array;
-  /** For each slot a block, and the checksum of its content: as a checkpoint lists them. Block 0: the content is not on the disk. */
+  /** For each slot a block, and the checksum of its content: as a checkpoint lists them. */
   readonly places: Uint32Array;
+  /** The id of the source that has this block. */
+  readonly sources: Uint8Array;
   /** 1: the first place of the slot does not count any more. */
   readonly #hasMoved: Uint8Array;
 
@@ -34,7 +48,8 @@ export class SlotGroup {
     this.shared = shared;
     this.frames = new Int32Array(memory, 0, slotsPerGroup);
     this.places = new Uint32Array(memory, columnBytes, 2 * slotsPerGroup);
-    this.#hasMoved = new Uint8Array(memory, 3 * columnBytes, slotsPerGroup);
+    this.sources = new Uint8Array(memory, 3 * columnBytes, slotsPerGroup);
+    this.#hasMoved = new Uint8Array(memory, 3 * columnBytes + slotsPerGroup, slotsPerGroup);
   }
 
   /** The list that has the place of a slot now. */
@@ -44,7 +59,26 @@ export class SlotGroup {
     return isOwn ? this.places : firstPlaces;
   }
 
-  setPlace(index: number, block: number, checksum: number): void {
+  sourceOf(index: number): number {
+    const isFirst = this.placesOf(index) !== this.places;
+    return isFirst ? checkpointSourceId : (this.sources[index] ?? noSource);
+  }
+
+  /**
+   * The place of a slot, for another thread. While the main thread changes the place, the result may have the new source and the old block:
+   * then the checksum does not match. The old source never comes with the new block. That matters for the log, whose pages have no checksum here.
+   */
+  loadPlace(index: number): PagePlace {
+    const places = this.placesOf(index);
+    const block = Atomics.load(places, 2 * index);
+    const checksum = Atomics.load(places, 2 * index + 1);
+    const source = places === this.places ? Atomics.load(this.sources, index) : checkpointSourceId;
+    return { source, block, checksum };
+  }
+
+  /** In the opposite order of `loadPlace`. */
+  setPlace(index: number, source: number, block: number, checksum: number): void {
+    Atomics.store(this.sources, index, source);
     Atomics.store(this.places, 2 * index + 1, checksum);
     Atomics.store(this.places, 2 * index, block);
     if (this.shared.firstPlaces !== undefined) Atomics.store(this.#hasMoved, index, 1);
@@ -67,14 +101,23 @@ export class SlotTable {
   #free: number[] = [];
   /** Slot 0 stands for nothing. */
   #next = 1;
+  #count = 0;
+
+  /** Slots in use. */
+  get count(): number {
+    return this.#count;
+  }
 
   take(): number {
     const slot = this.#free.pop();
-    return slot ?? this.takeRow(1);
+    if (slot === undefined) return this.takeRow(1);
+    this.#count++;
+    return slot;
   }
 
-  /** The first of `count` slots that follow each other. @param places a block and a checksum for each of them. They must never change */
+  /** The first of `count` slots that follow each other. @param places a block of the checkpoint and a checksum for each of them. They must never change */
   takeRow(count: number, places?: Uint32Array): number {
+    this.#count += count;
     if (places !== undefined && count === slotsPerGroup) return this.#takeGroup(places);
     const first = this.#next;
     this.#next += count;
@@ -87,9 +130,12 @@ export class SlotTable {
   #copyPlaces(first: number, places: Uint32Array): void {
     for (let at = 0; at < places.length; ) {
       const slot = first + at / 2;
-      const part = places.subarray(at, at + 2 * (slotsPerGroup - (slot & groupMask)));
-      this.groups[slot >>> groupBits]?.places.set(part, 2 * (slot & groupMask));
-      at += part.length;
+      const index = slot & groupMask;
+      const some = places.subarray(at, at + 2 * (slotsPerGroup - index));
+      const group = this.groups[slot >>> groupBits];
+      group?.places.set(some, 2 * index);
+      group?.sources.fill(checkpointSourceId, index, index + some.length / 2);
+      at += some.length;
     }
   }
 
@@ -108,20 +154,22 @@ export class SlotTable {
     this.#births.push(new Births(0));
   }
 
-  /** The slot has neither a frame nor a block any more. */
+  /** The slot has neither a frame nor a source any more. */
   give(slot: number): void {
+    this.#count--;
     this.#free.push(slot);
   }
 
   /** Forgets all slots. */
   clear(): void {
-    for (const [at, { frames, places }] of this.groups.entries()) {
+    for (const [at, { frames, sources }] of this.groups.entries()) {
       const end = Math.max(0, this.#next - at * slotsPerGroup);
       frames.fill(0, 0, end);
-      places.fill(0, 0, 2 * end);
+      sources.fill(noSource, 0, end);
     }
     this.#free = [];
     this.#next = 1;
+    this.#count = 0;
   }
 
   frameOf(slot: number): number {
@@ -134,10 +182,14 @@ export class SlotTable {
     if (group !== undefined) Atomics.store(group.frames, slot & groupMask, frame);
   }
 
-  /** Places in spill files are negative. */
+  /** The id of the source that has the page. */
+  sourceOf(slot: number): number {
+    return this.groups[slot >>> groupBits]?.sourceOf(slot & groupMask) ?? noSource;
+  }
+
   blockOf(slot: number): number {
     const index = slot & groupMask;
-    return (this.groups[slot >>> groupBits]?.placesOf(index)[2 * index] ?? 0) | 0;
+    return this.groups[slot >>> groupBits]?.placesOf(index)[2 * index] ?? 0;
   }
 
   checksumOf(slot: number): number {
@@ -145,8 +197,8 @@ export class SlotTable {
     return this.groups[slot >>> groupBits]?.placesOf(index)[2 * index + 1] ?? 0;
   }
 
-  setBlock(slot: number, block: number, checksum: number): void {
-    this.groups[slot >>> groupBits]?.setPlace(slot & groupMask, block, checksum);
+  setPlace(slot: number, source: number, block: number, checksum: number): void {
+    this.groups[slot >>> groupBits]?.setPlace(slot & groupMask, source, block, checksum);
   }
 
   birthOf(slot: number): number {

@@ -1,169 +1,107 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import { fileWord, LostPageError } from './checkpoint-source.ts';
-import type { LogAccess } from './log-file.ts';
-import { LogRuns } from './log-runs.ts';
+import { LostPageError, type PageSource, type PageSources, sourceKind } from './page-source.ts';
 import type { ScratchFile } from './scratch-file.ts';
-import type { SlotTable } from './slot-table.ts';
-import {
-  isSpilled,
-  mostSpillFiles,
-  spilledBlockOf,
-  spillFileOf,
-  spillPlace,
-} from './spill-place.ts';
 
-/** A spill file that the main thread can read. */
-export interface SpillFile extends ScratchFile {
+/** The pages of one large transaction, in blocks of the size of a page. */
+export interface TransactionFile {
+  /** `file`: all threads can read the blocks through `descriptor`. `log`: see log-runs.ts. */
+  readonly kind: 'file' | 'log';
+  readonly descriptor?: number;
+  /** Absent: the reads check the pages themselves. */
+  readonly checksum?: (page: Uint8Array) => number;
+  read(target: Uint8Array, offset: number): void;
   /** Like `read`, while this thread does other things. */
   readLater(target: Uint8Array, offset: number): Promise<void>;
+  /** A page cannot be read. The server has to end: the next start takes the pages from the log, and checks it. */
+  failed(cause: unknown): void;
+  close(): void;
+}
+
+/** A scratch file with the pages of a transaction that does not fit into the memory. */
+export interface SpillFile extends ScratchFile, Omit<TransactionFile, 'descriptor'> {
+  readonly checksum: (page: Uint8Array) => number;
   /** Like `write`, while this thread does other things. */
   writeLater(source: Uint8Array, offset: number): Promise<boolean>;
-  readonly checksum: (page: Uint8Array) => number;
-  /** A page cannot be read. The server has to end: the log has the pages. */
-  failed(cause: unknown): void;
 }
 
-/** A spill file with pages. It is closed when nobody needs one of them any more. */
-export interface Spill {
-  readonly file: SpillFile;
-  readonly number: number;
-  /** More pages can come. */
-  isOpen: boolean;
-  /** Slots whose pages are here, reads that go on, and one while the file is open for others. */
-  uses: number;
-}
+export type Spill = TransactionSource<SpillFile>;
 
-/** The pages in spill files, on the main thread. */
-export class SpilledPages {
-  /** Undefined: all pages stay in memory. */
-  createFile: (() => SpillFile) | undefined;
-  /** For pages that a start leaves in the log. Undefined: it leaves none. */
-  logAccess: LogAccess | undefined;
-  readonly logRuns = new LogRuns();
-  readonly #slots: SlotTable;
-  /** See `fileWord`. */
-  readonly #words: Int32Array;
-  readonly #spills: (Spill | undefined)[] = new Array(mostSpillFiles).fill(undefined);
+/** Has the pages of a large transaction until a checkpoint has them. Closes its file when nobody needs one of them any more. */
+export class TransactionSource<File extends TransactionFile> implements PageSource {
+  readonly isQuick = true;
+  readonly file: File;
+  readonly #sources: PageSources;
+  readonly #id: number;
   readonly #page = Buffer.alloc(pageBytes);
-  #count = 0;
+  /** More pages can come. */
+  #isOpen = true;
+  /** Slots whose pages are here, reads that go on, and one while more pages can come. */
+  #uses = 1;
 
-  constructor(slots: SlotTable, words: Int32Array) {
-    this.#slots = slots;
-    this.#words = words;
+  /** @param id from `PageSources.freeId` */
+  constructor(sources: PageSources, id: number, file: File) {
+    this.file = file;
+    this.#sources = sources;
+    this.#id = id;
+    sources.open(id, this, sourceKind[file.kind], file.descriptor);
   }
 
-  /** Slots whose pages are in spill files. */
-  get count(): number {
-    return this.#count;
+  /** The page of a slot is in this block. */
+  add(slot: number, block: number, checksum = 0): void {
+    this.#uses++;
+    this.#sources.place(slot, this.#id, block, checksum);
   }
 
-  /** Makes a file for pages, or takes the one that is given. Call `close` when all of them are added, or none will come. Undefined: that is impossible. */
-  open(given?: SpillFile): Spill | undefined {
-    const number = this.#spills.indexOf(undefined);
-    const file = number < 0 ? undefined : (given ?? this.createFile?.());
-    if (file === undefined) return undefined;
-    const spill: Spill = { file, number, isOpen: true, uses: 1 };
-    this.#spills[number] = spill;
-    Atomics.store(this.#words, fileWord.spills + number, file.descriptor);
-    return spill;
+  /** No more pages will come. May be called more than once. */
+  close(): void {
+    if (this.#isOpen) this.release();
+    this.#isOpen = false;
   }
 
-  /** May be called more than once. */
-  close(spill: Spill): void {
-    if (spill.isOpen) this.#release(spill);
-    spill.isOpen = false;
-  }
-
-  /** The content of a slot is in this block. */
-  add(slot: number, { number }: Spill, block: number, checksum: number): void {
-    const spill = this.#spills[number];
-    if (spill === undefined) return;
-    this.#slots.setBlock(slot, spillPlace(number, block), checksum);
-    spill.uses++;
-    this.#count++;
-  }
-
-  /** The page of this slot is at another place from now on, or nowhere. */
-  forget(slot: number): void {
-    const spill = this.#spillOf(slot);
-    this.#slots.setBlock(slot, 0, 0);
-    this.#count--;
-    if (spill !== undefined) this.#release(spill);
-  }
-
-  /** The page of a slot, until the next call. The thread waits for the disk. @throws LostPageError */
   read(slot: number): Uint8Array {
-    const spill = this.#spillOf(slot);
-    if (spill === undefined) throw new LostPageError();
+    const { slots } = this.#sources;
     try {
-      spill.file.read(this.#page, this.#offsetOf(slot));
-      this.#check(slot, spill, this.#page);
+      this.file.read(this.#page, slots.blockOf(slot) * pageBytes);
+      this.#check(this.#page, slots.checksumOf(slot));
     } catch (error) {
-      spill.file.failed(error);
+      this.file.failed(error);
       throw new LostPageError();
     }
     return this.#page;
   }
 
-  /** Reads the pages of these slots into `target`, in this order. Leaves the places of others as they are: those with slot 0. */
-  async load(slots: readonly number[], target: Uint8Array): Promise<void> {
-    const reads: Promise<void>[] = [];
-    for (let at = 0; at < slots.length; at++) {
-      if (slots[at] === 0) continue;
-      const first = at;
-      while (this.#follows(slots[at + 1] ?? 0, slots[at] ?? 0)) at++;
-      const row = slots.slice(first, at + 1);
-      reads.push(this.#readRow(row, target.subarray(first * pageBytes, (at + 1) * pageBytes)));
-    }
-    await Promise.all(reads);
+  /** Damage ends the server also here: no scrub would find it in these files. */
+  tryRead(slot: number): Uint8Array {
+    return this.read(slot);
   }
 
-  /** Whether one read can bring both pages. */
-  #follows(slot: number, before: number): boolean {
-    return slot !== 0 && this.#slots.blockOf(slot) === this.#slots.blockOf(before) - 1;
-  }
-
-  async #readRow(slots: readonly number[], target: Uint8Array): Promise<void> {
-    const [first = 0] = slots;
-    const spill = this.#spillOf(first);
-    if (spill === undefined) throw new LostPageError();
+  async copy(slots: readonly number[], target: Uint8Array): Promise<void> {
+    const table = this.#sources.slots;
+    const checksums = slots.map((slot) => table.checksumOf(slot));
     // The file stays open until its pages are here.
-    spill.uses++;
-    const checksums = slots.map((slot) => this.#slots.checksumOf(slot));
+    this.#uses++;
     try {
-      await spill.file.readLater(target, this.#offsetOf(first));
+      await this.file.readLater(target, table.blockOf(slots[0] ?? 0) * pageBytes);
       for (const [at, checksum] of checksums.entries()) {
-        const page = target.subarray(at * pageBytes, (at + 1) * pageBytes);
-        if (spill.file.checksum(page) !== checksum)
-          throw new Error('a page in a scratch file has changed');
+        this.#check(target.subarray(at * pageBytes, (at + 1) * pageBytes), checksum);
       }
     } catch (error) {
-      spill.file.failed(error);
+      this.file.failed(error);
       throw error;
     } finally {
-      this.#release(spill);
+      this.release();
     }
   }
 
-  #check(slot: number, { file }: Spill, page: Uint8Array): void {
-    if (file.checksum(page) === this.#slots.checksumOf(slot)) return;
+  release(): void {
+    this.#uses--;
+    if (this.#uses > 0) return;
+    this.#sources.close(this.#id);
+    this.file.close();
+  }
+
+  #check(page: Uint8Array, checksum: number): void {
+    if (this.file.checksum === undefined || this.file.checksum(page) === checksum) return;
     throw new Error('a page in a scratch file has changed');
-  }
-
-  #offsetOf(slot: number): number {
-    return spilledBlockOf(this.#slots.blockOf(slot)) * pageBytes;
-  }
-
-  #spillOf(slot: number): Spill | undefined {
-    const place = this.#slots.blockOf(slot);
-    return isSpilled(place) ? this.#spills[spillFileOf(place)] : undefined;
-  }
-
-  #release(spill: Spill): void {
-    spill.uses--;
-    if (spill.uses > 0) return;
-    this.#spills[spill.number] = undefined;
-    Atomics.store(this.#words, fileWord.spills + spill.number, -1);
-    spill.file.close();
   }
 }

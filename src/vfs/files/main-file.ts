@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { AbsentPageError, LostPageError } from '../backing/checkpoint-source.ts';
+import { LostPageError, PageFault } from '../backing/page-source.ts';
 import { presentToSqlite } from '../page-one.ts';
 import type { Version } from '../versions/version.ts';
 import { WriteTransaction } from '../versions/write-transaction.ts';
@@ -85,7 +85,7 @@ export class MainFile {
       return this.#readPage(memory, pointer, length, offset);
     } catch (error) {
       if (error instanceof LostPageError) return resultCode.ioErrorRead;
-      if (!(error instanceof AbsentPageError)) throw error;
+      if (!(error instanceof PageFault)) throw error;
       this.absentSlot = error.slot;
       this.hasInterrupted = true;
       return resultCode.interrupt;

@@ -1,7 +1,7 @@
 import type { UnencodedPart } from '../../protocol/unencoded-part.ts';
-import type { PageCapacity, PageStore } from '../page-store.ts';
+import type { PageCapacity, PageStore, PageStoreLimits } from '../page-store.ts';
+import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from '../versions/version.ts';
-import type { WriteTransaction } from '../versions/write-transaction.ts';
 
 /** Why a transaction may not write a page. These are names of errors. */
 export type WriteRefusal =
@@ -11,6 +11,20 @@ export type WriteRefusal =
   | 'memoryFull'
   | 'temporaryDiskFull';
 
+/** Where a transaction writes its pages: the `PageStore` on the main thread, and a `ThreadStore` on an SQL thread. */
+export interface WriteStore {
+  readonly limits: PageStoreLimits;
+  readonly memory: PageMemory;
+  readonly leading: boolean;
+  /** Holds copies of temporary databases while they move between connections. */
+  readonly forCopies: PageStore;
+}
+
+/** The transaction that holds SQLite's write lock, as its database sees it: see `WriteTransaction`. */
+export interface OpenWrite {
+  doomed: boolean;
+}
+
 /**
  * What SQLite's files need of a database. On the main thread this is the database itself, on an SQL thread a view of one of its
  * versions.
@@ -18,22 +32,22 @@ export type WriteRefusal =
 export interface PagedDatabase {
   /** The name of OPEN, one character for each byte. */
   readonly name: string;
-  readonly store: PageStore;
+  readonly store: WriteStore;
   readonly schemaEpoch: number;
   readonly schemaCookie: number;
   /** Nothing can be read from the database any more. */
   readonly closed: boolean;
   readonly writing: boolean;
   /** What a transaction may write that begins now. */
-  readonly room: PageCapacity;
-  writer: WriteTransaction | undefined;
+  readonly capacity: PageCapacity;
+  writer: OpenWrite | undefined;
   /** The version that plain reads see. */
   readonly committed: Version;
   /** The version that writes and explicit transactions see. */
   readonly head: Version;
   pin(version: Version): void;
   unpin(version: Version): void;
-  /** Content of a page in `version`. Undefined: the page was never written. `mayWait`: see `PageMemory.page`. */
+  /** Content of a page in `version`. Undefined: the page was never written. `mayWait`: see `BufferPool.page`. */
   page(number: number, version: Version, mayWait?: boolean): Uint8Array | undefined;
   /** The pages of a writer, by number, become the new head. `slots` belong to the database from now on. */
   publish(slots: ReadonlyMap<number, number>, pageCount: number): SpeculativeTransaction;

@@ -85,7 +85,7 @@ export class TemporaryFile {
     else if (chunk === 'counted') this.#space.give(chunkBytes);
   }
 
-  /** Undefined: there is no room for another chunk. */
+  /** Undefined: there is no capacity for another chunk. */
   #chunkFor(index: number): Uint8Array | OnDisk | undefined {
     this.#chunks[index] ??= this.#newChunk();
     return this.#chunks[index];

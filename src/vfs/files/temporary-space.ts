@@ -23,7 +23,7 @@ export function endUse({ all, own }: SharedUse): void {
   Atomics.sub(all, 0, Atomics.exchange(own, 0, 0));
 }
 
-/** Why there is no room for temporary data. These are names of errors. */
+/** Why there is no capacity for temporary data. These are names of errors. */
 export type TemporaryRefusal = 'temporaryMemoryFull' | 'temporaryDiskFull';
 
 /** How a space keeps the files for which there is no memory. */
@@ -86,7 +86,7 @@ export class TemporarySpace {
     Atomics.sub(this.#use.all, 0, chunks);
   }
 
-  /** Says where the next chunk of a file has to be, and reserves its place. Undefined: there is no room. */
+  /** Says where the next chunk of a file has to be, and reserves its place. Undefined: there is no capacity. */
   takeForFile(): 'memory' | 'counted' | 'uncounted' | undefined {
     const { filesOnDisk } = this;
     if (filesOnDisk === undefined || this.#inMemory < filesOnDisk.memoryChunks) {

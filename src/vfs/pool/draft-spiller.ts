@@ -1,6 +1,7 @@
 import { pageBytes } from '../../protocol/commands.ts';
 import type { Spill } from '../backing/transaction-source.ts';
-import type { PageMemory } from './page-memory.ts';
+import type { BufferPool } from './buffer-pool.ts';
+import { framesOfTransaction } from './page-memory.ts';
 
 /** Written at once: 1 MiB. */
 const pagesPerWrite = 256;
@@ -16,7 +17,7 @@ export interface ArrivingPages {
  */
 export class DraftSpiller {
   readonly #draft: ArrivingPages;
-  readonly #memory: PageMemory;
+  readonly #memory: BufferPool;
   #spill: Spill | undefined;
   /** The number of pages of the draft that are on the disk. */
   #written: number;
@@ -26,7 +27,7 @@ export class DraftSpiller {
   #waiting: (() => void)[] = [];
 
   /** @param left so many pages of the draft, the first ones, are on the disk already */
-  constructor(draft: ArrivingPages, memory: PageMemory, left = 0) {
+  constructor(draft: ArrivingPages, memory: BufferPool, left = 0) {
     this.#draft = draft;
     this.#memory = memory;
     this.#written = left;
@@ -35,7 +36,7 @@ export class DraftSpiller {
   /** Call it when more pages have come. */
   goOn(): void {
     if (this.#isWriting || !this.#isDue()) return;
-    this.#spill ??= this.#memory.spilled.open();
+    this.#spill ??= this.#memory.openSpill();
     if (this.#spill === undefined) this.#hasEnded = true;
     else void this.#write(this.#spill);
   }
@@ -55,7 +56,7 @@ export class DraftSpiller {
 
   #isBehind(): boolean {
     const left = this.#draft.slots.length - this.#written;
-    return this.#isWriting && left > 2 * this.#memory.transactionFrames;
+    return this.#isWriting && left > 2 * framesOfTransaction(this.#memory.mostFrames);
   }
 
   #tellWaiting(): void {
@@ -65,12 +66,12 @@ export class DraftSpiller {
   /** The draft is published, or will never be. */
   end(): void {
     this.#hasEnded = true;
-    if (!this.#isWriting) this.#close();
+    if (!this.#isWriting) this.#spill?.close();
   }
 
   #isDue(): boolean {
     const left = this.#draft.slots.length - this.#written;
-    return !this.#hasEnded && left > this.#memory.transactionFrames;
+    return !this.#hasEnded && left > framesOfTransaction(this.#memory.mostFrames);
   }
 
   async #write(spill: Spill): Promise<void> {
@@ -81,7 +82,7 @@ export class DraftSpiller {
       const slots = this.#draft.slots.slice(first, first + pagesPerWrite);
       await this.#memory.copyTo(bytes, slots);
       const isWritten = await spill.file.writeLater(bytes, first * pageBytes).catch(() => false);
-      // Without room on the disk the pages stay in memory: this server cannot refuse them.
+      // When the disk is full, the pages stay in memory: this server cannot refuse them.
       if (!isWritten) this.#hasEnded = true;
       if (this.#hasEnded) break;
       this.#moved(spill, slots, bytes);
@@ -89,10 +90,6 @@ export class DraftSpiller {
     }
     this.#isWriting = false;
     this.#tellWaiting();
-    if (this.#hasEnded) this.#close();
-  }
-
-  #close(): void {
-    if (this.#spill !== undefined) this.#memory.spilled.close(this.#spill);
+    if (this.#hasEnded) this.#spill?.close();
   }
 }

@@ -1,5 +1,4 @@
-import type { SlotTable } from '../backing/slot-table.ts';
-import { isSpilled } from '../backing/spill-place.ts';
+import { noSource, type SlotTable } from '../backing/slot-table.ts';
 import { type Frames, frameAt, framesPerSlab } from './frames.ts';
 
 /** So many frames are looked at in one call: about a tenth of a millisecond. */
@@ -53,8 +52,7 @@ export class Eviction {
   }
 
   #evictSlot(slot: number, frame: number): boolean {
-    const place = this.#slots.blockOf(slot);
-    const isOnDisk = place > 0 || isSpilled(place);
+    const isOnDisk = this.#slots.sourceOf(slot) !== noSource;
     if (!isOnDisk || this.#slots.frameOf(slot) !== frame) return false;
     this.#slots.setFrame(slot, 0);
     this.#free(frame);

@@ -72,10 +72,12 @@ export function frameAt(slab: number, place: number): number {
   return slab * framesPerSlab + place + 1;
 }
 
+/** Called with the memory of each slab that is given back. V8 frees it when no thread has a slab in it any more. */
+export type OnGivenBack = (memory: SharedArrayBuffer) => void;
+
 /** All frames, on the main thread. A slab without a page is given back when many other frames are free. */
 export class Frames {
-  /** Called with the memory of each slab that is given back. V8 frees it when no thread has a slab in it any more. */
-  onGivenBack: ((memory: SharedArrayBuffer) => void) | undefined;
+  readonly #onGivenBack: OnGivenBack | undefined;
   readonly slabs: (Slab | undefined)[] = [];
   /**
    * Memory of slabs that were given back, for new ones. V8 would free it only when each thread that has seen it has collected its garbage,
@@ -92,6 +94,10 @@ export class Frames {
   readonly #withFree: number[] = [];
   #freeCount = 0;
   #slabCount = 0;
+
+  constructor(onGivenBack?: OnGivenBack) {
+    this.#onGivenBack = onGivenBack;
+  }
 
   /** Frames that were taken, and free ones. */
   get count(): number {
@@ -178,7 +184,7 @@ export class Frames {
   /** Gives the memory back that is kept for new slabs. */
   dropSpares(): void {
     this.keepsSpares = false;
-    for (const memory of this.#spares.splice(0)) this.onGivenBack?.(memory);
+    for (const memory of this.#spares.splice(0)) this.#onGivenBack?.(memory);
   }
 
   /** Takes memory for new slabs. */
@@ -234,7 +240,7 @@ export class Frames {
     const slab = this.slabs[index];
     const isKept = this.keepsSpares && this.#spares.length < mostSpares;
     if (slab !== undefined && isKept) this.#spares.push(slab.memory);
-    else if (slab !== undefined) this.onGivenBack?.(slab.memory);
+    else if (slab !== undefined) this.#onGivenBack?.(slab.memory);
     this.#slabCount--;
     this.#freeCount -= framesPerSlab;
     this.#withFree.splice(this.#withFree.lastIndexOf(index), 1);

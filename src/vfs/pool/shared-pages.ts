@@ -1,8 +1,15 @@
+import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { fileWord, LostPageError, newFileWords } from '../backing/checkpoint-source.ts';
-import { inLog, LogReader, type LogReading, logChecksum } from '../backing/log-runs.ts';
-import { groupOf, indexIn, type SharedGroup, SlotGroup } from '../backing/slot-table.ts';
-import { isSpilled, spilledBlockOf, spillFileOf } from '../backing/spill-place.ts';
+import { LogReader, type LogReading } from '../backing/log-runs.ts';
+import { LostPageError, type SharedSources, sourceKind } from '../backing/page-source.ts';
+import {
+  groupOf,
+  indexIn,
+  noSource,
+  type PagePlace,
+  type SharedGroup,
+  SlotGroup,
+} from '../backing/slot-table.ts';
 import type { NodeBlocks } from '../versions/page-map.ts';
 import { placeOf, Slab, type SlabChange, slabOf } from './frames.ts';
 
@@ -17,22 +24,19 @@ export interface PageChanges {
   readonly spares: readonly SharedArrayBuffer[];
   /** The word of this thread in `Eviction.readers`. */
   readonly reader: Int32Array;
-  /** See `fileWord`. */
-  readonly file: Int32Array;
-  /** See `LogRuns.memory`. */
-  readonly log: readonly SharedArrayBuffer[];
+  readonly sources: SharedSources;
   /** The descriptor of a file for pages that the thread writes. Undefined: they stay in memory. */
   readonly spill: number | undefined;
 }
 
-/** How a thread reads the page file. */
+/** How a thread reads the sources of pages. */
 export interface PageReading extends LogReading {
-  /** Tells the main thread that this thread cannot read the page of a slot: see `PageMemory.tryAgain`. */
+  /** Tells the main thread that this thread cannot read the page of a slot: see `BufferPool.tryAgain`. */
   readonly ask: (slot: number) => void;
 }
 
 /**
- * The pages of the main thread, as an SQL thread reads them. Pages that are not in memory come from the page file, and do not come into
+ * The pages of the main thread, as an SQL thread reads them. Pages that are not in memory come from their source, and do not come into
  * memory: so a statement that reads a whole database drives nobody else's pages out.
  */
 export class SharedPages {
@@ -43,7 +47,8 @@ export class SharedPages {
   readonly #run = new FileRun();
   readonly #log: LogReader;
   #reader: Int32Array = new Int32Array(1);
-  #file = newFileWords();
+  #sources: SharedSources | undefined;
+  #sourceOfRun = noSource;
 
   constructor(reading: PageReading) {
     this.#reading = reading;
@@ -54,10 +59,12 @@ export class SharedPages {
     return this.#nodes;
   }
 
-  follow({ file, groups, log, nodes, reader, slabs }: PageChanges): void {
-    this.#log.memory = log;
+  follow({ groups, nodes, reader, slabs, sources }: PageChanges): void {
+    this.#log.memory = sources.logRuns;
     this.#reader = reader;
-    this.#file = file;
+    this.#sources = sources;
+    // A source of this statement may have the id that another one had before.
+    this.#sourceOfRun = noSource;
     for (const { index, slab } of slabs) {
       while (this.#slabs.length <= index) this.#slabs.push(undefined);
       this.#slabs[index] = slab && new Slab(slab);
@@ -80,43 +87,42 @@ export class SharedPages {
         const isSame = Atomics.load(group.frames, at) === frame;
         if (isSame && slab.slots[placeOf(frame)] === slot) return slab.page(placeOf(frame));
       }
-      const page = this.#fromFile(group, slot);
+      const page = this.#fromSource(group, slot);
       if (page !== undefined) return page;
     }
   }
 
   /** Undefined: look again. */
-  #fromFile(group: SlotGroup, slot: number): Uint8Array | undefined {
-    const file = this.#file;
-    const [block, checksum] = placeIn(group, slot);
-    if (block === -1) throw new LostPageError();
-    const answers = Atomics.load(file, fileWord.answers);
-    if (block !== 0) {
-      const page = this.#read(file, block, checksum) ?? this.#read(file, block, checksum);
-      if (page !== undefined) return page;
-    }
-    // The page may have moved to another block meanwhile, or into memory.
-    const [blockNow, checksumNow] = placeIn(group, slot);
-    if (block !== blockNow || checksum !== checksumNow) return undefined;
-    if (Atomics.load(file, fileWord.lost) === 1) throw new LostPageError();
+  #fromSource(group: SlotGroup, slot: number): Uint8Array | undefined {
+    const sources = this.#sources;
+    assert(sources !== undefined, 'a thread follows the main thread before it reads');
+    const place = group.loadPlace(indexIn(slot));
+    const answers = Atomics.load(sources.answers, 0);
+    const page = this.#read(sources, place) ?? this.#read(sources, place);
+    // A source closes only after its last page has got another place. So look at the source first.
+    const isClosed = Atomics.load(sources.kinds, place.source) === sourceKind.closed;
+    const { block, checksum, source } = group.loadPlace(indexIn(slot));
+    const hasMoved =
+      source !== place.source || block !== place.block || checksum !== place.checksum;
+    // Also when a page was read: the id of the source may have gone to another one.
+    if (hasMoved) return undefined;
+    if (page !== undefined) return page;
+    if (isClosed) throw new LostPageError();
     this.#reading.ask(slot);
-    Atomics.wait(file, fileWord.answers, answers);
+    Atomics.wait(sources.answers, 0, answers);
     return undefined;
   }
 
   /** Undefined: the block has other content, at least when it was read. The next call reads it again. */
-  #read(file: Int32Array, place: number, checksum: number): Uint8Array | undefined {
+  #read(sources: SharedSources, { block, checksum, source }: PagePlace): Uint8Array | undefined {
     const { checksum: checksumOf, read } = this.#reading;
-    const isAway = isSpilled(place);
-    const word = isAway ? fileWord.spills + spillFileOf(place) : fileWord.descriptor;
-    const block = isAway ? spilledBlockOf(place) : place;
-    // The pages that were read before may be those of another file.
-    if (isAway) this.#run.forget();
+    const kind = Atomics.load(sources.kinds, source);
+    if (kind === sourceKind.closed) return undefined;
+    if (source !== this.#sourceOfRun) this.#run.forget();
+    this.#sourceOfRun = source;
     try {
-      const descriptor = Atomics.load(file, word);
-      if (descriptor === inLog) {
-        return checksum === logChecksum ? this.#log.page(block) : undefined;
-      }
+      if (kind === sourceKind.log) return this.#log.page(block);
+      const descriptor = Atomics.load(sources.descriptors, source);
       const page = this.#run.page(block, (target, offset) => read(descriptor, target, offset));
       if (page !== undefined && checksumOf(page) === checksum) return page;
     } catch {}
@@ -125,18 +131,11 @@ export class SharedPages {
   }
 }
 
-/** Where the page of a slot is on the disk. The main thread may change it meanwhile. */
-function placeIn(group: SlotGroup, slot: number): readonly [block: number, checksum: number] {
-  const index = indexIn(slot);
-  const places = group.placesOf(index);
-  return [Atomics.load(places, 2 * index) | 0, Atomics.load(places, 2 * index + 1)];
-}
-
 /** Pages that are read at once: 128 KiB. */
 const longestRun = 32;
 
 /**
- * The last pages that a thread has read from the page file. Who needs a page behind the last one probably needs those that follow, too. The
+ * The last pages that a thread has read from a file. A thread that needs a page behind the last one probably needs those that follow, too. The
  * operating system does not see this, because all threads read from one open file.
  */
 class FileRun {

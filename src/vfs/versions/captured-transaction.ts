@@ -54,12 +54,6 @@ export class CapturedTransaction implements SpeculativeTransaction {
   runsFrom(from: number, count: number, buffer: () => SharedArrayBuffer): PagesOfPart {
     const numbers = this.numbers.slice(from, from + count);
     const slots = this.slots.slice(from, from + count);
-    if (!slots.some((slot) => this.#memory.isSpilled(slot))) {
-      return { numbers, runs: this.#memory.runsOf(slots) };
-    }
-    const memory = buffer();
-    const runs = [{ memory, start: 0, count: slots.length }];
-    const copied = this.#memory.copyTo(new Uint8Array(memory), slots);
-    return { numbers, runs: copied === undefined ? runs : copied.then(() => runs) };
+    return { numbers, runs: this.#memory.share(slots, buffer) };
   }
 }

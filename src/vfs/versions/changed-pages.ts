@@ -36,10 +36,10 @@ export function* changedSlots(
       if (page > tree.pageCount) return;
       const child = nodes.get(node, index);
       // The slots of a negative entry have all come with the same version.
-      if (child < 0) yield* memory.birthOf(-child) > since ? row(page, -child) : [];
+      if (child < 0) yield* memory.slots.birthOf(-child) > since ? row(page, -child) : [];
       else if (level > 1 && child !== 0) yield* visit(child, level - 1, page);
       else if (level > 1) yield* holes(page, Math.min(page + span - 1, tree.pageCount));
-      else if (page > 0 && (child === 0 || memory.birthOf(child) > since))
+      else if (page > 0 && (child === 0 || memory.slots.birthOf(child) > since))
         yield { page, slot: child };
     }
   }

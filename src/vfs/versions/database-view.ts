@@ -1,15 +1,20 @@
 import { assert } from '../../base/assert.ts';
 import { encodeFrames } from '../../protocol/commands.ts';
 import type { Spill } from '../backing/transaction-source.ts';
-import type { PagedDatabase, SpeculativeTransaction } from '../files/paged-database.ts';
+import type {
+  OpenWrite,
+  PagedDatabase,
+  SpeculativeTransaction,
+  WriteStore,
+} from '../files/paged-database.ts';
 import { deletedDatabasePage, schemaCookieOf } from '../page-one.ts';
-import type { PageCapacity, PageStore } from '../page-store.ts';
+import { type PageCapacity, PageStore, type PageStoreLimits } from '../page-store.ts';
 import type { SharedPages } from '../pool/shared-pages.ts';
+import { TransactionBuffer, type WrittenPlaces } from '../pool/transaction-buffer.ts';
 import { CapturedTransaction } from './captured-transaction.ts';
 import { slotOf, type Tree } from './page-map.ts';
 import { TouchedPages } from './touched-pages.ts';
 import { Version } from './version.ts';
-import type { WriteTransaction } from './write-transaction.ts';
 
 /** A version as a message to another thread. The sender keeps it pinned until that thread has done with it. */
 export interface SharedVersion extends Tree {
@@ -17,7 +22,7 @@ export interface SharedVersion extends Tree {
   readonly pageCount: number;
   readonly counter: number;
   readonly schemaEpoch: number;
-  readonly room: PageCapacity;
+  readonly capacity: PageCapacity;
 }
 
 /** Transactions that a thread has made, ready to become versions of the database. All memory is shared. */
@@ -35,12 +40,8 @@ export interface WrittenPages {
   readonly touched: Uint8Array | undefined;
 }
 
-export interface WrittenTransaction {
+export interface WrittenTransaction extends WrittenPlaces {
   readonly pages: Int32Array;
-  /** The frame of each page, counted over the slabs, or its place in the spill file. */
-  readonly places: Int32Array;
-  /** Of the pages in the spill file. Undefined: there are none. */
-  readonly checksums: Uint32Array | undefined;
   readonly pageCount: number;
   /** The command that replicates the transaction. Undefined: it goes into the log in parts, which are encoded when their turn comes. */
   readonly command: Uint8Array | undefined;
@@ -48,8 +49,25 @@ export interface WrittenTransaction {
 }
 
 /** A transaction in the memory of its thread. */
-interface OwnTransaction extends Omit<WrittenTransaction, 'places' | 'checksums'> {
+interface OwnTransaction extends Omit<WrittenTransaction, keyof WrittenPlaces> {
   readonly slots: readonly number[];
+}
+
+/** The pages that an SQL thread writes, and their limits. */
+export interface ThreadStore extends WriteStore {
+  readonly memory: TransactionBuffer;
+}
+
+/** @param checksum of pages in spill files */
+export function threadStore(
+  limits: PageStoreLimits,
+  checksum: (page: Uint8Array) => number,
+): ThreadStore {
+  const forCopies = new PageStore(limits);
+  // The main thread decides whether a statement may write.
+  forCopies.leading = true;
+  const memory = new TransactionBuffer(limits.allPages, checksum);
+  return { limits, memory, leading: true, forCopies };
 }
 
 /**
@@ -58,19 +76,18 @@ interface OwnTransaction extends Omit<WrittenTransaction, 'places' | 'checksums'
  */
 export class DatabaseView implements PagedDatabase {
   readonly name: string;
-  readonly store: PageStore;
+  readonly store: ThreadStore;
   schemaEpoch = 0;
-  writer: WriteTransaction | undefined;
+  writer: OpenWrite | undefined;
   readonly closed = false;
   readonly #shared: SharedPages;
   #shown: Version | undefined;
-  #room: PageCapacity = { growth: 0, changes: 0, takesParts: false };
+  #capacity: PageCapacity = { growth: 0, changes: 0, takesParts: false };
   #written: OwnTransaction[] = [];
   #base = 0;
   #touched: TouchedPages | undefined;
 
-  /** `store` is for the pages that this thread writes. */
-  constructor(name: string, store: PageStore, shared: SharedPages) {
+  constructor(name: string, store: ThreadStore, shared: SharedPages) {
     this.name = name;
     this.store = store;
     this.#shared = shared;
@@ -78,13 +95,15 @@ export class DatabaseView implements PagedDatabase {
 
   /** Transactions begin on this version from now on. `notes`: `takeWritten` has to tell which pages they touch. */
   show(version: SharedVersion, notes = false): void {
-    const { number, pageCount, counter, schemaEpoch, room } = version;
+    const { number, pageCount, counter, schemaEpoch, capacity } = version;
     this.#touched = notes ? TouchedPages.upTo(pageCount) : undefined;
     this.#shown = new Version(number, version, pageCount, counter);
     // Pages that do not fit into the memory of this thread go to the disk.
-    const isUnlimited = this.store.memory.spillWriter?.file !== undefined;
+    const isUnlimited = this.store.memory.spillFile !== undefined;
     const unlimited = Number.POSITIVE_INFINITY;
-    this.#room = isUnlimited ? { ...room, growth: unlimited, changes: unlimited } : room;
+    this.#capacity = isUnlimited
+      ? { ...capacity, growth: unlimited, changes: unlimited }
+      : capacity;
     this.schemaEpoch = schemaEpoch;
   }
 
@@ -102,8 +121,8 @@ export class DatabaseView implements PagedDatabase {
   }
 
   /** That of the main thread when the version was shown. */
-  get room(): PageCapacity {
-    return this.#room;
+  get capacity(): PageCapacity {
+    return this.#capacity;
   }
 
   get schemaCookie(): number {
@@ -139,24 +158,17 @@ export class DatabaseView implements PagedDatabase {
   /** The pages that were written since the last call. Their memory belongs to the caller, and so does the spill file if it has some of them. */
   takeWritten(): WrittenPages | undefined {
     const { memory } = this.store;
-    const { spillWriter } = memory;
     const written = this.#written;
     this.#written = [];
     if (written.length === 0) {
-      spillWriter?.clear();
+      memory.emptySpillFile();
       return undefined;
     }
-    const spills = spillWriter?.handOver() === true;
-    const transactions = written.map(({ slots, ...transaction }) => {
-      const places = new Int32Array(slots.length);
-      const checksums = spills ? new Uint32Array(slots.length) : undefined;
-      for (const [at, slot] of slots.entries()) {
-        const [place, checksum] = memory.placeOf(slot);
-        places[at] = place;
-        if (checksums !== undefined) checksums[at] = checksum;
-      }
-      return { ...transaction, places, checksums };
-    });
+    const { spills } = memory;
+    const transactions = written.map(({ slots, ...rest }) => ({
+      ...rest,
+      ...memory.placesOf(slots),
+    }));
     const touched = this.#touched;
     for (const { pages } of touched === undefined ? [] : transactions)
       for (const page of pages) touched?.add(page);
@@ -166,9 +178,9 @@ export class DatabaseView implements PagedDatabase {
 
   /** Forgets what was written. */
   dropWritten(): void {
+    this.store.memory.emptySpillFile();
     if (this.#written.length > 0) this.store.memory.handOver();
     this.#written = [];
-    this.store.memory.spillWriter?.clear();
   }
 
   #publish(
@@ -183,7 +195,7 @@ export class DatabaseView implements PagedDatabase {
     this.#shown = version;
     const own = { numbers, slots: [...slots.values()] };
     const transaction = new CapturedTransaction(this, before, version, own);
-    const isWhole = !this.#room.takesParts || numbers.length <= this.store.limits.entryPages;
+    const isWhole = !this.#capacity.takesParts || numbers.length <= this.store.limits.entryPages;
     if (isWhole) this.store.memory.gather(own.slots);
     this.#written.push({
       pages: Int32Array.from(numbers),

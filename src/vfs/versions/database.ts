@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type {
   CapturedPage,
+  OpenWrite,
   PagedDatabase,
   SpeculativeTransaction,
 } from '../files/paged-database.ts';
@@ -20,7 +21,6 @@ import { type Image, imageOf } from './image.ts';
 import { slotOf, TreeChange, walk } from './page-map.ts';
 import { PinnedVersions, Version } from './version.ts';
 import { VersionDraft } from './version-draft.ts';
-import type { WriteTransaction } from './write-transaction.ts';
 
 /**
  * The pages of one database in versions. Raft has committed one version; speculative transactions have made newer ones, of which
@@ -36,7 +36,7 @@ export class Database implements PagedDatabase {
    */
   schemaEpoch = 0;
   /** The transaction that holds SQLite's write lock. */
-  writer: WriteTransaction | undefined;
+  writer: OpenWrite | undefined;
   /** What pinned versions keep: a slot, or a node as a negative number. */
   readonly #pinned = new PinnedVersions<number>();
   readonly #counter: Counter;
@@ -49,7 +49,7 @@ export class Database implements PagedDatabase {
   /** What `applyPart` has taken. */
   #arriving: ArrivingTransaction | undefined;
 
-  /** `counter` is for the test that shows what happens when numbers are used twice. */
+  /** A new, empty database. `counter` is for the test that shows what happens when numbers are used twice. */
   constructor(store: PageStore, name: string, counter: Counter = new ChangeCounter()) {
     this.store = store;
     this.name = name;
@@ -57,7 +57,7 @@ export class Database implements PagedDatabase {
     const { memory, nodes } = store;
     const tree = new TreeChange(nodes, { root: nodes.take(0), levels: 1 }, 0);
     const slot = this.#copied(emptyDatabasePage());
-    memory.setBirth(slot, 0);
+    memory.slots.setBirth(slot, 0);
     tree.put(1, slot);
     this.#pages = 1;
     this.#committed = new Version(0, tree, 1, this.#counter.next());
@@ -88,8 +88,8 @@ export class Database implements PagedDatabase {
     return this.writer !== undefined;
   }
 
-  get room(): PageCapacity {
-    return this.store.room;
+  get capacity(): PageCapacity {
+    return this.store.capacity;
   }
 
   /** Versions that are pinned. */
@@ -169,8 +169,8 @@ export class Database implements PagedDatabase {
   /** A version as another thread can read it. Keep it pinned until that thread has done with it. */
   shared(version: Version): SharedVersion {
     const { number, root, levels, pageCount, counter } = version;
-    const { schemaEpoch, room } = this;
-    return { number, root, levels, pageCount, counter, schemaEpoch, room };
+    const { schemaEpoch, capacity } = this;
+    return { number, root, levels, pageCount, counter, schemaEpoch, capacity };
   }
 
   /** A writer deletes everything: the head becomes an empty database. */
@@ -352,7 +352,7 @@ export class Database implements PagedDatabase {
   /** A slot, or a node as a negative number, is no part of versions from `death` on. Frees it unless a pinned version has it. */
   #bury(thing: number, death: number): void {
     const { memory, nodes } = this.store;
-    const birth = thing > 0 ? memory.birthOf(thing) : (nodes.births[-thing] ?? 0);
+    const birth = thing > 0 ? memory.slots.birthOf(thing) : (nodes.births[-thing] ?? 0);
     if (this.#pinned.keep(thing, { birth, death })) return;
     if (thing < 0) nodes.give(-thing);
     else {

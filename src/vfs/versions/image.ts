@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { PageRun } from '../../protocol/unencoded-part.ts';
+import type { PageStore } from '../page-store.ts';
 import { changedPages } from './changed-pages.ts';
-import type { Database } from './database.ts';
 import type { Version } from './version.ts';
 
 /** The committed state at one moment: it stays while others write. It holds memory: release it. */
@@ -19,7 +19,7 @@ export interface Image {
     numbers: readonly number[],
     target: Uint8Array,
     offset: number,
-  ): Promise<void> | undefined;
+  ): Promise<unknown> | undefined;
   /**
    * Where these pages are, if they stay in memory until `release`. Then another thread can copy them.
    * @param areChanged they have changed since the last checkpoint. Others may leave the memory at any time when there is a checkpoint
@@ -31,8 +31,17 @@ export interface Image {
   release(): void;
 }
 
+/** A `Database`, as an image reads it. */
+interface PinnableDatabase {
+  readonly store: PageStore;
+  readonly closed: boolean;
+  pin(version: Version): void;
+  unpin(version: Version): void;
+  slotOf(number: number, version: Version): number;
+}
+
 /** Pins a version. */
-export function imageOf(database: Database, version: Version): Image {
+export function imageOf(database: PinnableDatabase, version: Version): Image {
   const { memory } = database.store;
   database.pin(version);
   let released = false;
@@ -45,7 +54,7 @@ export function imageOf(database: Database, version: Version): Image {
       check();
       const slot = database.slotOf(number, version);
       if (slot === 0) target.fill(0, offset, offset + pageBytes);
-      else target.set(memory.glimpse(slot), offset);
+      else target.set(memory.readUncached(slot), offset);
     },
     copyPages: (numbers, target, offset) => {
       check();
@@ -54,7 +63,7 @@ export function imageOf(database: Database, version: Version): Image {
     },
     runsOf: (numbers, areChanged) => {
       check();
-      if (!areChanged && memory.filed !== undefined) return undefined;
+      if (!areChanged && memory.checkpoint !== undefined) return undefined;
       const slots = numbers.map((number) => database.slotOf(number, version));
       return slots.every((slot) => memory.isOnlyInMemory(slot)) ? memory.runsOf(slots) : undefined;
     },

@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 
 /*
- * The page map of a database is a tree of nodes that leads from a page's number to its slot in PageMemory. A node has 256
+ * The page map of a database is a tree of nodes that leads from a page's number to its slot in the buffer pool. A node has 256
  * entries of 32 bits; an entry of the lowest level is a slot, of the others a node; 0 is nothing. A version of the database is
  * the root of such a tree. A new version copies the nodes on the way to the pages that it changes, and shares all others. So a
  * version never changes, and any thread can read it without a lock.

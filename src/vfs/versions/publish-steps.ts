@@ -1,6 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { FiledDatabase } from '../../protocol/held-file.ts';
-import type { FiledPages } from '../backing/checkpoint-source.ts';
+import type { CheckpointSource } from '../backing/checkpoint-source.ts';
 import { slotsPerGroup } from '../backing/slot-table.ts';
 import type { SpeculativeTransaction } from '../files/paged-database.ts';
 import { resultCode } from '../files/sqlite-codes.ts';
@@ -32,13 +32,13 @@ export function* publishWritten(
     if (touched === undefined && base !== database.headVersion) {
       throw DqliteError.fromSqlite(resultCode.busySnapshot, 'database is locked');
     }
-    for (const { checksums, deletion, pageCount, pages, places } of transactions) {
+    for (const transaction of transactions) {
+      const { deletion, pageCount, pages } = transaction;
       draft = database.draft();
       for (let at = 0; at < pages.length; at++) {
         // What is published must be proposed in the same turn.
         if (at > 0 && at % pagesPerStep === 0 && published.length === 0) yield undefined;
-        const slot = adoption.take(places[at] ?? 0, checksums?.[at] ?? 0);
-        draft.put(pages[at] ?? 0, slot);
+        draft.put(pages[at] ?? 0, adoption.take(transaction, at));
       }
       if (deletion) database.schemaEpoch++;
       published.push(database.publishDraft(draft, pageCount));
@@ -70,11 +70,11 @@ export function* publishContent(database: Database, slots: readonly number[]): P
   }
 }
 
-/** Gives a database pages that stay in the page file: see filed-pages.ts. Before, it has only its first page. */
-export function* publishFiled(
+/** Gives a database pages that stay in the checkpoint. Before, it has only its first page. */
+export function* publishCheckpointed(
   database: Database,
   { pageCount, places }: FiledDatabase,
-  filed: FiledPages,
+  source: CheckpointSource,
 ): PublishSteps {
   const { memory } = database.store;
   const draft = database.draft();
@@ -82,8 +82,11 @@ export function* publishFiled(
     // A whole group of slots takes the least time, if its pages also fill nodes of the page map.
     const end = Math.min(pageCount + 1, from - (from % slotsPerGroup) + slotsPerGroup);
     let page = endOfRow(places, from, end);
-    const first = memory.takeRow(page - from, places.subarray(2 * (from - 1), 2 * (page - 1)));
-    filed.addNew(first, page - from);
+    const first = memory.slots.takeRow(
+      page - from,
+      places.subarray(2 * (from - 1), 2 * (page - 1)),
+    );
+    source.addNew(first, page - from);
     if (from === 1) draft.put(1, first);
     const second = Math.max(from, 2);
     if (page > second) draft.putRow(second, first + second - from, page - second);

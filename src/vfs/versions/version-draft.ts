@@ -1,12 +1,12 @@
 import type { CapturedPage } from '../files/paged-database.ts';
 import { claimedPageCount } from '../page-one.ts';
-import type { PageMemory } from '../pool/page-memory.ts';
+import type { BufferPool } from '../pool/buffer-pool.ts';
 import { type PageNodes, type Tree, TreeChange } from './page-map.ts';
 import type { Version } from './version.ts';
 
 /** Where the pages and the page maps of all databases are. */
 export interface DraftStore {
-  readonly memory: PageMemory;
+  readonly memory: BufferPool;
   readonly nodes: PageNodes;
 }
 
@@ -44,7 +44,7 @@ export class VersionDraft {
 
   /** Gives a page a new content. The slot belongs to the draft from now on. Each page may come once. */
   put(page: number, slot: number): void {
-    this.#store.memory.setBirth(slot, this.number);
+    this.#store.memory.slots.setBirth(slot, this.number);
     this.tree.growTo(page);
     this.tree.put(page, slot);
     this.numbers.push(page);
@@ -55,7 +55,7 @@ export class VersionDraft {
   /** The same for `count` pages that follow each other, and as many slots. */
   putEach(page: number, slot: number, count: number): void {
     const last = page + count - 1;
-    this.#store.memory.setBirths(slot, count, this.number);
+    this.#store.memory.slots.setBirths(slot, count, this.number);
     this.tree.growTo(last);
     this.tree.putEach(page, slot, count);
     for (let at = 0; at < count; at++) {
@@ -68,7 +68,7 @@ export class VersionDraft {
   /** Gives new pages that follow each other slots that follow each other. They are not in `numbers` and `slots`. */
   putRow(page: number, slot: number, count: number): void {
     const { memory } = this.#store;
-    memory.setBirths(slot, count, this.number);
+    memory.slots.setBirths(slot, count, this.number);
     this.#highest = Math.max(this.#highest, page + count - 1);
     this.tree.growTo(this.#highest);
     this.tree.putRow(page, slot, count);

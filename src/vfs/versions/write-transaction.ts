@@ -24,7 +24,7 @@ export class WriteTransaction {
   pageCount: number;
   /** Why the last page was refused. */
   refusal: WriteRefusal | undefined;
-  readonly #room: PageCapacity;
+  readonly #capacity: PageCapacity;
   readonly #database: PagedDatabase;
   readonly #memory: PageMemory;
   /** Slots by the number of the page. */
@@ -35,7 +35,7 @@ export class WriteTransaction {
     this.#memory = database.store.memory;
     this.base = base;
     this.pageCount = base.pageCount;
-    this.#room = database.room;
+    this.#capacity = database.capacity;
   }
 
   /** The number of pages that the transaction has written. */
@@ -91,8 +91,8 @@ export class WriteTransaction {
   #refusalOf(newPage: number): WriteRefusal | undefined {
     const { limits } = this.#database.store;
     return (
-      refusalOfChange(limits, this.#room, this.#slots.size) ??
-      refusalOfGrowth(limits, this.#room, this.base.pageCount, newPage)
+      refusalOfChange(limits, this.#capacity, this.#slots.size) ??
+      refusalOfGrowth(limits, this.#capacity, this.base.pageCount, newPage)
     );
   }
 
