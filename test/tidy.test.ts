@@ -15,6 +15,7 @@ const imports = {
   native: '',
   storage: 'protocol raft native',
   vfs: 'protocol',
+  changes: 'protocol',
   sql: 'protocol vfs',
   replica: 'protocol raft vfs sql',
   'gateway/ports': 'protocol raft',
@@ -87,7 +88,7 @@ function moduleOf(path: string): string | undefined {
 }
 
 /** Folders that decide and touch nothing: time, chance and the outside are handed to them. */
-const pureFolders = ['protocol', 'raft', 'vfs', 'sql', 'replica', 'gateway'];
+const pureFolders = ['protocol', 'raft', 'vfs', 'changes', 'sql', 'replica', 'gateway'];
 
 const root = join(import.meta.dirname, '..');
 

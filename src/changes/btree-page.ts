@@ -1,0 +1,112 @@
+import type { PageBuffer } from './database-file.ts';
+import { DamagedDatabaseError } from './pages.ts';
+import { readRowid, readVarint, varintBytes } from './varint.ts';
+
+// https://www.sqlite.org/fileformat2.html#b_tree_pages
+//
+// A tree with rowids has its rows in the leaves. The tree of an index or of a table WITHOUT ROWID has records in interior pages, too: between the
+// children. A record that is too long for its cell goes on in a chain of overflow pages, each of which begins with the number of the next.
+
+const databaseHeaderBytes = 100;
+const pageType = { interiorIndex: 2, interiorTable: 5, leafIndex: 10, leafTable: 13 } as const;
+const pageTypes: readonly number[] = Object.values(pageType);
+
+/** A page of a b-tree. The fields of a cell describe the one that `readCell` has read last. */
+export class BtreePage {
+  readonly number: number;
+  readonly buffer: PageBuffer;
+  readonly isLeaf: boolean;
+  readonly hasRowids: boolean;
+  readonly cellCount: number;
+  rowid: number | bigint = 0;
+  recordBytes = 0;
+  /** Where the part of the record that lies in this page begins and ends. */
+  localStart = 0;
+  localEnd = 0;
+  /** The first overflow page, or 0. */
+  overflow = 0;
+  readonly #usableBytes: number;
+  readonly #header: number;
+  readonly #pointers: number;
+  readonly #mostLocalBytes: number;
+
+  /** @throws DamagedDatabaseError */
+  constructor(number: number, buffer: PageBuffer, usableBytes: number) {
+    this.number = number;
+    this.buffer = buffer;
+    this.#usableBytes = usableBytes;
+    this.#header = number === 1 ? databaseHeaderBytes : 0;
+    const type = buffer.view.getUint8(this.#header);
+    this.isLeaf = type === pageType.leafTable || type === pageType.leafIndex;
+    this.hasRowids = type === pageType.leafTable || type === pageType.interiorTable;
+    this.cellCount = buffer.view.getUint16(this.#header + 3);
+    this.#pointers = this.#header + (this.isLeaf ? 8 : 12);
+    this.#mostLocalBytes = this.hasRowids ? usableBytes - 35 : this.#share(64);
+    if (!pageTypes.includes(type) || this.#pointers + 2 * this.cellCount > usableBytes) {
+      throw new DamagedDatabaseError(`page ${number} is no page of a b-tree`);
+    }
+  }
+
+  /** The child to the left of a cell. `cellCount` gives the last child. */
+  child(index: number): number {
+    const at = index === this.cellCount ? this.#header + 8 : this.#cellAt(index);
+    const child = this.buffer.view.getUint32(at);
+    if (child < 2) throw this.#damagedCell();
+    return child;
+  }
+
+  readCell(index: number): void {
+    const { bytes, view } = this.buffer;
+    let at = this.#cellAt(index) + (this.isLeaf ? 0 : 4);
+    if (this.isLeaf || !this.hasRowids) {
+      const length = varintBytes(bytes, at);
+      this.recordBytes = readVarint(bytes, at, length);
+      at += length;
+    }
+    if (this.hasRowids) {
+      const length = varintBytes(bytes, at);
+      this.rowid = readRowid(bytes, at, length);
+      at += length;
+    }
+    const overflows = this.recordBytes > this.#mostLocalBytes;
+    this.localStart = at;
+    this.localEnd = at + (overflows ? this.#localBytes() : this.recordBytes);
+    if (this.localEnd + (overflows ? 4 : 0) > this.#usableBytes) throw this.#damagedCell();
+    this.overflow = overflows ? view.getUint32(this.localEnd) : 0;
+  }
+
+  /** Whether the present cells of both pages are equal. The content of overflow pages is not compared. */
+  hasSameCell(other: BtreePage): boolean {
+    if (this.rowid !== other.rowid || this.recordBytes !== other.recordBytes) return false;
+    if (this.overflow !== other.overflow || this.#usableBytes !== other.#usableBytes) return false;
+    const ours = this.buffer.view;
+    const theirs = other.buffer.view;
+    const shift = other.localStart - this.localStart;
+    const end = this.localEnd;
+    let at = this.localStart;
+    while (at + 4 <= end && ours.getInt32(at, true) === theirs.getInt32(at + shift, true)) at += 4;
+    while (at < end && ours.getUint8(at) === theirs.getUint8(at + shift)) at++;
+    return at === end;
+  }
+
+  #cellAt(index: number): number {
+    const at = this.buffer.view.getUint16(this.#pointers + 2 * index);
+    if (at + 4 > this.#usableBytes) throw this.#damagedCell();
+    return at;
+  }
+
+  /** SQLite fills the last overflow page if the rest fits into the cell. */
+  #localBytes(): number {
+    const least = this.#share(32);
+    const rest = least + ((this.recordBytes - least) % (this.#usableBytes - 4));
+    return rest <= this.#mostLocalBytes ? rest : least;
+  }
+
+  #share(of255: number): number {
+    return Math.floor(((this.#usableBytes - 12) * of255) / 255) - 23;
+  }
+
+  #damagedCell(): DamagedDatabaseError {
+    return new DamagedDatabaseError(`page ${this.number} has a damaged cell`);
+  }
+}

@@ -1,0 +1,217 @@
+import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
+import t from 'tap';
+import { seededRandom } from '../../src/base/random.ts';
+import { ChangeFinder } from '../../src/changes/change-finder.ts';
+import { DamagedDatabaseError } from '../../src/changes/pages.ts';
+import { asPages, readTable } from '../../src/changes/read-at-once.ts';
+import { changesOf } from './copy.ts';
+import { follow, newDatabase } from './native.ts';
+
+const series = (count) =>
+  `WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < ${count})`;
+
+/** For each step after the first: its changes, and how many pages were read for them. The finder begins after the first step. */
+async function watch(...steps) {
+  const database = newDatabase();
+  const finder = new ChangeFinder();
+  const results = [];
+  let before: unknown;
+  let reads = 0;
+  const counted = (image) => ({
+    ...image,
+    copyPages: (...args) => {
+      reads++;
+      return image.copyPages(...args);
+    },
+  });
+  for (const { failed } of follow(database, steps)) {
+    if (failed > 0) throw new Error(`a statement of step ${results.length + 1} has failed`);
+    const after = counted(database.pinCommitted());
+    reads = 0;
+    if (before !== undefined) {
+      const changed = after.changedSince(before.version);
+      results.push({ changes: await changesOf(finder.between(before, after, changed)), reads });
+    }
+    before = after;
+  }
+  return results;
+}
+
+const brief = ({ changes }) =>
+  changes.map((change) =>
+    'sql' in change
+      ? `${change.op} ${change.type} ${change.name}`
+      : `${change.op} ${change.table} ${change.keyColumns}=${change.key}`,
+  );
+
+t.test('a change has the table, the key, and both rows', async (t) => {
+  const [{ changes }] = await watch(
+    [
+      'CREATE TABLE t (id INTEGER PRIMARY KEY, r REAL, b, v AS (1))',
+      'INSERT INTO t VALUES (7, 1, 1)',
+    ],
+    ["UPDATE t SET b = x'01'"],
+  );
+  t.strictSame(changes, [
+    {
+      op: 'update',
+      table: 't',
+      columns: ['id', 'r', 'b'],
+      keyColumns: ['id'],
+      key: [7n],
+      old: [7n, 1, 1n],
+      new: [7n, 1, Buffer.from([1])],
+      rowid: undefined,
+    },
+  ]);
+});
+
+t.test('the key is the declared one, and otherwise the rowid', async (t) => {
+  const [inserted, moved] = await watch(
+    ['CREATE TABLE named (id TEXT PRIMARY KEY)', 'CREATE TABLE plain (rowid)'],
+    ["INSERT INTO named VALUES ('a'), (NULL)", 'INSERT INTO plain VALUES (5)'],
+    ["UPDATE named SET rowid = -1 WHERE id = 'a'"],
+  );
+  t.strictSame(brief(inserted), [
+    'insert named id=a',
+    'insert named rowid=2',
+    'insert plain _rowid_=1',
+  ]);
+  t.strictSame(brief(moved), ['delete named id=a', 'insert named id=a']);
+});
+
+t.test('ALTER TABLE, DROP TABLE and VACUUM change no rows', async (t) => {
+  const results = await watch(
+    [
+      'CREATE TABLE t (id INTEGER PRIMARY KEY, a, b)',
+      `${series(2000)} INSERT INTO t SELECT i, i, i FROM s`,
+    ],
+    ["ALTER TABLE t ADD COLUMN c REAL DEFAULT '2'"],
+    ['ALTER TABLE t RENAME COLUMN a TO z'],
+    ['ALTER TABLE t DROP COLUMN b'],
+    ['ALTER TABLE t RENAME TO u'],
+    ['VACUUM', 'ANALYZE'],
+    ['DROP TABLE u'],
+  );
+  t.strictSame(
+    results.map(({ changes }) => changes.map(({ type, table, sql, ...rest }) => rest)),
+    [
+      [{ op: 'alter', name: 't', addedColumns: [['c', 2]] }],
+      [{ op: 'alter', name: 't', renamedColumns: [['a', 'z']] }],
+      [{ op: 'alter', name: 't', droppedColumns: ['b'] }],
+      [{ op: 'alter', name: 'u', oldName: 't' }],
+      [],
+      [{ op: 'drop', name: 'u' }],
+    ],
+  );
+});
+
+t.test('a new index follows the rows, and a table with a new key is made again', async (t) => {
+  const [unique, rekeyed] = await watch(
+    ['CREATE TABLE t (a, b)', 'INSERT INTO t VALUES (1, 1), (1, 2)'],
+    ['DELETE FROM t WHERE b = 2', 'CREATE UNIQUE INDEX i ON t (a)'],
+    ['DROP TABLE t', 'CREATE TABLE t (a PRIMARY KEY, b)', 'CREATE UNIQUE INDEX i ON t (a)'],
+  );
+  t.strictSame(brief(unique), ['delete t rowid=2', 'create index i']);
+  t.strictSame(brief(rekeyed), [
+    'drop index i',
+    'drop table t',
+    'create table t',
+    'create index i',
+  ]);
+});
+
+t.test('rows WITHOUT ROWID are matched in the order of their collations', async (t) => {
+  const [result] = await watch(
+    [
+      'CREATE TABLE t (a COLLATE NOCASE, b, n, PRIMARY KEY (a DESC, b COLLATE RTRIM)) WITHOUT ROWID',
+      "INSERT INTO t VALUES ('a', 1, 0), ('B', 'x ', 0), ('B', 'x\t', 0), ('B', 2.5, 0), ('B', 2, 0), ('c', x'00', 0), (9, 1, 0)",
+    ],
+    ["DELETE FROM t WHERE a = 'c' OR b IN (2, 'x ')", 'UPDATE t SET n = 1'],
+  );
+  t.strictSame(
+    result.changes.map(({ op }) => op),
+    ['delete', 'delete', 'delete', 'update', 'update', 'update', 'update'],
+  );
+});
+
+t.test('a small commit reads few pages of a large database, also as the first one', async (t) => {
+  const [first, resized, freed, inPlace, again] = await watch(
+    [
+      'CREATE TABLE t (id INTEGER PRIMARY KEY, body, n)',
+      'CREATE INDEX i ON t (n)',
+      `${series(1500)} INSERT INTO t SELECT i, zeroblob(7000), 2 FROM s`,
+    ],
+    ['INSERT INTO t VALUES (5000, 1, 1)'],
+    ['UPDATE t SET body = zeroblob(12000) WHERE id = 700'],
+    ['DELETE FROM t WHERE id BETWEEN 10 AND 12'],
+    ['UPDATE t SET n = 3 WHERE id = 100'],
+    ['UPDATE t SET n = 3 WHERE id = 1400'],
+  );
+  for (const { reads } of [first, resized, freed, again])
+    t.ok(reads < 60, `${reads} of 3000 pages`);
+  t.strictSame(brief(inPlace), ['update t id=100'], 'only an overflow page has changed');
+  t.strictSame(brief(again), ['update t id=1400']);
+});
+
+const sqlite3 = await sqlite3InitModule();
+
+/** Runs `sql` in the release of SQLite that servers have. */
+function made(sql) {
+  const db = new sqlite3.oo1.DB();
+  db.exec(`PRAGMA page_size=4096; ${sql}`);
+  const bytes = sqlite3.capi.sqlite3_js_db_export(db);
+  const page = (number) => bytes.subarray((number - 1) * 4096, number * 4096);
+  return { db, bytes, pages: { pageCount: bytes.length / 4096, page } };
+}
+
+t.test('rows from before ADD COLUMN have the default that SELECT gives', (t) => {
+  const defaults = `1|-1|+1|007|1.0|1.50|-1.50|1e3|1e999|1e17|-15e-6|.5|0x10|-0x10|0x7fffffffff|1_000|3000000000|9223372036854775807|-9223372036854775808
+    |9223372036854775808|'1'|' 1 '|'1.0'|'1e2'|'1x'|'0x10'|''|'it''s'|"quoted"|bare|x'4142'|NULL|TRUE|false|(1)|((-(2.5)))|(- -3)|-'4x'|-NULL
+    |(CAST('12.7x' AS INTEGER))|(CAST(1 AS REAL))|(CAST(1.50 AS TEXT))|(CAST('a' AS BLOB))|(CAST('3.0' AS NUMERIC))|5 NOT NULL COLLATE NOCASE`;
+  const columns = ['', 'TEXT', 'INT', 'REAL', 'DATE'].flatMap((type) =>
+    defaults.split('|').map((value) => `${type} DEFAULT ${value.trim()}`),
+  );
+  const added = columns.map((column, at) => `ALTER TABLE t ADD c${at} ${column};`);
+  const { db, pages } = made(`CREATE TABLE t (a); INSERT INTO t VALUES (1); ${added.join('')}`);
+  const [[, ...row]] = readTable(pages, 't');
+  const expected = columns.map((column, at) => {
+    const [type, value, text] = db.selectArray(
+      `SELECT typeof(c${at}), c${at}, CAST(c${at} AS TEXT) FROM t`,
+    );
+    if (type === 'integer') return [column, BigInt(text)];
+    return [column, type === 'blob' ? Buffer.from(value) : value];
+  });
+  t.strictSame(
+    columns.map((column, at) => [column, row[at]]),
+    expected,
+  );
+  t.end();
+});
+
+const trees = `CREATE TABLE a (id INTEGER PRIMARY KEY, x); CREATE TABLE b (id INTEGER PRIMARY KEY, x UNIQUE);
+  CREATE TABLE c (x COLLATE NOCASE, y, PRIMARY KEY (x DESC)) WITHOUT ROWID;
+  ${series(600)} INSERT INTO a SELECT i, printf('%.*c', 600, 'x') || i FROM s;
+  INSERT INTO b SELECT * FROM a; INSERT INTO c SELECT x, id FROM a;`;
+
+t.test('damaged pages give changes or the error for damage, and no other', async (t) => {
+  const { bytes, pages } = made(`${trees} DELETE FROM a WHERE id > 20; DELETE FROM b WHERE id > 20;
+    DELETE FROM c WHERE y > 60; UPDATE a SET x = zeroblob(9000) WHERE id < 4; VACUUM;`);
+  const random = seededRandom(1);
+  let refused = 0;
+  for (let round = 0; round < 1000; round++) {
+    const damaged = bytes.slice();
+    const number = random.int(1, pages.pageCount);
+    for (let i = 0; i < 4; i++) {
+      const at = round % 2 === 0 ? random.int(0, 20) : random.int(0, 4095);
+      damaged[(number - 1) * 4096 + at] = random.int(0, 255);
+    }
+    const page = (one) => damaged.subarray((one - 1) * 4096, one * 4096);
+    const after = asPages({ pageCount: pages.pageCount, page });
+    await changesOf(new ChangeFinder().between(asPages(pages), after, [number])).catch((error) => {
+      if (!(error instanceof DamagedDatabaseError)) throw error;
+      refused++;
+    });
+  }
+  t.ok(refused > 100, `${refused} were refused`);
+});

@@ -1,0 +1,46 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { PageStore } from '../../src/vfs/page-store.ts';
+
+function python(argumentsIn, input = '') {
+  const folder = mkdtempSync(join(tmpdir(), 'dqlited-changes-'));
+  try {
+    const script = join(import.meta.dirname, 'native.py');
+    const options = { input, maxBuffer: 1 << 29, encoding: 'utf8' };
+    const output = execFileSync('python3', [script, folder, ...argumentsIn(folder)], options);
+    return output.trimEnd().split('\n');
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+/** Runs steps in native SQLite (see native.py), and applies the pages of each to `database` as a follower does. Yields after each. */
+export function* follow(database, steps, setup = []) {
+  for (const line of python(() => [], JSON.stringify({ setup, steps }))) {
+    const { pages, pageCount, content, failed } = JSON.parse(line);
+    const captured = Object.entries(pages).map(([number, bytes]) => ({
+      number: Number(number),
+      content: Buffer.from(bytes, 'base64'),
+    }));
+    if (captured.length > 0) database.applyRemote(captured, pageCount);
+    yield { content, failed };
+  }
+}
+
+export function newDatabase() {
+  return new PageStore().create('app');
+}
+
+/** What native SQLite reads from these pages. */
+export function nativeContentOf(image) {
+  const bytes = Buffer.alloc(image.pageCount * 4096);
+  for (let page = 1; page <= image.pageCount; page++)
+    image.copyPage(page, bytes, (page - 1) * 4096);
+  const [line] = python((folder) => {
+    writeFileSync(join(folder, 'given.db'), bytes);
+    return [join(folder, 'given.db')];
+  });
+  return JSON.parse(line);
+}

@@ -1,0 +1,72 @@
+import t from 'tap';
+import { seededRandom } from '../../src/base/random.ts';
+import { ChangeFinder, contentOf } from '../../src/changes/change-finder.ts';
+import { numberSetting } from '../support/settings.ts';
+import { Copy, changesOf } from './copy.ts';
+import { follow, newDatabase } from './native.ts';
+import { randomProgram } from './program.ts';
+
+const firstSeed = numberSetting('CHANGES_SEED', 1);
+const seeds = numberSetting('CHANGES_SEEDS', { short: 3, full: 16 });
+
+/** Some pages are on a disk: the target has other bytes until the promise has resolved. */
+function partlyAbsent(image, random) {
+  return {
+    ...image,
+    copyPages: (numbers, target, offset) => {
+      if (random.int(0, 9) > 0) return image.copyPages(numbers, target, offset);
+      target.fill(0xff);
+      return Promise.resolve().then(() => image.copyPages(numbers, target, offset));
+    },
+  };
+}
+
+/** Fewer pages than SQLite has written: those whose bytes differ. */
+function differing(before, after) {
+  const [old, now] = [Buffer.alloc(4096), Buffer.alloc(4096)];
+  return [...after.changedSince(before.version)].filter((page) => {
+    before.copyPage(page, old, 0);
+    after.copyPage(page, now, 0);
+    return !old.equals(now);
+  });
+}
+
+for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  t.test(`a copy made of changes equals native SQLite (CHANGES_SEED=${seed})`, async (t) => {
+    const random = seededRandom(seed);
+    const { setup, steps } = randomProgram(random, 80);
+    const database = newDatabase();
+    const copy = new Copy();
+    let finder = new ChangeFinder();
+    let before = database.pinCommitted();
+    let [count, at] = [0, -1];
+    for (const { content } of follow(database, steps, setup)) {
+      at++;
+      // Transactions that share an entry of the log, and a server that starts again.
+      if (random.int(0, 9) === 0) continue;
+      if (random.int(0, 7) === 0) finder = new ChangeFinder();
+      const after = database.pinCommitted();
+      const changed =
+        seed % 2 === 0 ? differing(before, after) : after.changedSince(before.version);
+      const versions = [before, after].map((image) => partlyAbsent(image, random));
+      try {
+        for (const change of await changesOf(finder.between(...versions, changed))) {
+          copy.apply(change);
+          count++;
+        }
+        copy.check(content);
+        if (at % 20 === 0) {
+          const fresh = new Copy();
+          for (const change of await changesOf(contentOf(versions[1]))) fresh.apply(change);
+          fresh.check(content);
+        }
+      } catch (error) {
+        t.comment(`step ${at}: ${JSON.stringify(steps[at]).slice(0, 2000)}`);
+        throw error;
+      }
+      before.release();
+      before = after;
+    }
+    t.ok(count > 200, `${count} changes`);
+  });
+}
