@@ -6,10 +6,10 @@
  */
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { line } from '../load/print.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { dumpHash } from './dump-hash.ts';
+import { line } from './print-figures.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const databaseMb = numberSetting('DATABASE_MB', 500);

@@ -7,11 +7,11 @@
  * Each figure is the longest time without an acknowledgement around one transfer. No write may fail.
  */
 import t from 'tap';
-import { line, spread } from '../load/print.ts';
 import { numberSetting } from '../support/settings.ts';
 import { allWell } from './acknowledgements.ts';
 import { GoLoad, goLoadMissing } from './go-load.ts';
 import { Load } from './load.ts';
+import { line, spread } from './print-figures.ts';
 import { LATENCY_MS, TestCluster } from './test-cluster.ts';
 
 const rounds = numberSetting('ROUNDS', 20);

@@ -8,9 +8,9 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import t from 'tap';
 import { connect, type Database } from '../../packages/client/src/database.ts';
-import { line } from '../load/print.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
+import { line } from './print-figures.ts';
 import { TestCluster } from './test-cluster.ts';
 
 const databaseMb = numberSetting('DATABASE_MB', 500);
