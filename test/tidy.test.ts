@@ -13,6 +13,7 @@ const imports = {
   protocol: '',
   raft: 'protocol',
   native: '',
+  threads: '',
   storage: 'protocol raft native',
   vfs: 'protocol',
   changes: 'protocol',
@@ -40,7 +41,7 @@ const imports = {
   'security/tls': 'native client security/certificates operations/settings runtime/process',
   'cluster/peers':
     'protocol raft native client admin cluster/catch-up runtime/sockets security/tls',
-  'cluster/consensus': 'protocol raft storage gateway/ports runtime/process cluster/peers',
+  'cluster/consensus': 'protocol raft replica storage gateway/ports runtime/process cluster/peers',
   'operations/observe':
     'protocol raft storage gateway/ports security/certificates operations/settings runtime/process security/tls cluster/peers cluster/consensus',
   'operations/offline': 'protocol raft storage archive runtime/process cluster/consensus',
@@ -53,7 +54,7 @@ const imports = {
   'cluster/forming': 'protocol storage client admin operations/settings runtime/process',
   'cluster/scrub': 'protocol native storage client admin operations/observe',
   'cluster/raft-thread':
-    'protocol raft native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
+    'protocol raft threads replica native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
   'cluster/members':
     'protocol raft storage replica gateway/ports client admin operations/settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
   console: 'formats operations/observe',
@@ -66,7 +67,7 @@ const imports = {
     'live sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
   kysely: '',
   'operations/backup':
-    'protocol native vfs replica archive runtime/process operations/observe cluster/raft-thread',
+    'protocol threads native vfs replica archive runtime/process operations/observe cluster/raft-thread',
   testing: 'native client embedded',
 };
 
@@ -88,7 +89,7 @@ function moduleOf(path: string): string | undefined {
 }
 
 /** Folders that decide and touch nothing: time, chance and the outside are handed to them. */
-const pureFolders = ['protocol', 'raft', 'vfs', 'changes', 'sql', 'replica', 'gateway'];
+const pureFolders = ['threads', 'protocol', 'raft', 'vfs', 'changes', 'sql', 'replica', 'gateway'];
 
 const root = join(import.meta.dirname, '..');
 

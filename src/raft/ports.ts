@@ -1,6 +1,5 @@
 import type { ReleasedEntry } from '../protocol/released-entry.ts';
-import type { UnencodedPart } from '../protocol/unencoded-part.ts';
-import type { Applied, Outbound, Persist, Sender, Ticket, Transition } from './events.ts';
+import type { Applied, Outbound, Persist, Sender, Transition } from './events.ts';
 import type { PeerMessage } from './messages.ts';
 import type {
   Entry,
@@ -130,19 +129,4 @@ export interface StateMachine {
   takeSnapshot(): SnapshotData;
   /** Replaces the whole state. Entries that are applied after this call wait until it has resolved. */
   restore(snapshot: Snapshot): Promise<void>;
-}
-
-/** Takes the commands of the state machine to Raft. */
-export interface Proposer {
-  /**
-   * Proposes a command of the leadership `term`, and returns its ticket. The outcome is either the state machine's `apply`
-   * with this ticket, or a transition that ends that leadership; both come after the call has returned. Commands are
-   * committed in the order in which they were proposed.
-   */
-  propose(term: Term, command: Buffer | UnencodedPart): Ticket;
-  /**
-   * Calls `run` before the next batch of proposals leaves: `run` proposes what has gathered until then. Call it for each transaction that
-   * has gathered, always with the same `run`. Undefined: each proposal leaves by itself.
-   */
-  readonly beforeBatch?: (run: () => void) => void;
 }

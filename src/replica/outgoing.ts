@@ -18,7 +18,7 @@ export class Outgoing {
   readonly sessions: (string | undefined)[];
   /** How many entries of the log it takes. */
   readonly parts: number;
-  /** How many of them are proposed, and how many are committed. */
+  /** How many parts have their place in a batch, and how many entries are committed. */
   sent = 0;
   committed = 0;
   /** The oldest one first. */
@@ -80,7 +80,7 @@ export class Outgoing {
     return [...newest.values()];
   }
 
-  /** Whether `next` may be called. If not, its pages are read from the disk, and `onReady` is called when they are here. */
+  /** Whether `nextPart` may be called. If not, its pages are read from the disk, and `onReady` is called when they are here. */
   prepare(onReady: () => void): boolean {
     if (this.parts === 1 || this.sent === this.parts) return true;
     this.#pages ??= this.#load(onReady);
@@ -109,15 +109,19 @@ export class Outgoing {
     return pages;
   }
 
-  /** The command for the next entry. */
-  next(allocate: Allocate): Buffer | UnencodedPart {
-    const number = this.sent++;
+  /** The command of small transactions. */
+  command(allocate: Allocate): Buffer {
     const encoded = this.#encoded;
     if (encoded !== undefined) {
       return Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length);
     }
+    return encodeFrames(this.replica.database.name, this.#pagesNow(), allocate);
+  }
+
+  /** The next part of a large transaction. */
+  nextPart(): UnencodedPart {
+    const number = this.sent++;
     const { name } = this.replica.database;
-    if (this.parts === 1) return encodeFrames(name, this.#pagesNow(), allocate);
     const { numbers = [], runs } = this.#pages ?? {};
     assert(runs !== undefined, 'a part is prepared before it leaves');
     this.#pages = undefined;

@@ -4,13 +4,13 @@ import { addTime } from '../protocol/commands.ts';
 import type { UnencodedPart } from '../protocol/unencoded-part.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Ticket } from '../raft/events.ts';
-import type { Proposer } from '../raft/ports.ts';
 import type { Entry } from '../raft/types.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { Catalog } from './catalog.ts';
 import type { Leadership } from './leadership.ts';
 import { Outgoing } from './outgoing.ts';
 import { Proposals } from './proposals.ts';
+import type { Proposer } from './proposer.ts';
 import type { Completed } from './remote-entries.ts';
 import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 
@@ -44,7 +44,7 @@ export class OwnEntries {
         return leadingTerm !== undefined && !latest?.transferring && !latest?.refusesWrites;
       },
       propose: (command) => this.#propose(command),
-      proposer: () => this.#proposer,
+      batches: () => this.#proposer?.batches,
       onProposed: (ticket, by) => deps.trace?.(`${by}: leaves as proposal ${ticket}`),
     });
   }

@@ -1,23 +1,17 @@
 import { assert } from '../base/assert.ts';
-import type { Clock } from '../base/clock.ts';
 import { SharedArena } from '../base/shared-arena.ts';
 import type { Allocate } from '../protocol/commands.ts';
 import type { UnencodedPart } from '../protocol/unencoded-part.ts';
 import type { Ticket } from '../raft/events.ts';
-import type { Proposer } from '../raft/ports.ts';
-import { CommitDelay, type CommitDelayLimits } from './commit-delay.ts';
+import { GroupCommit, type GroupCommitDependencies, type NextEntry } from './group-commit.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Replica } from './replica.ts';
 
 /** Where proposals go. */
-export interface ProposalsDependencies {
+export interface ProposalsDependencies extends Omit<GroupCommitDependencies, 'propose'> {
   /** False while this server must not propose anything: parts wait. */
   readonly mayPropose: () => boolean;
   readonly propose: (command: Buffer | UnencodedPart) => Ticket;
-  readonly clock: Clock;
-  readonly commitDelay: CommitDelayLimits | undefined;
-  /** Its `beforeBatch` says when small transactions leave. */
-  readonly proposer: () => Pick<Proposer, 'beforeBatch'> | undefined;
   /** Called for each transaction that is one proposal, or a part of one. `by`: its session. */
   readonly onProposed: (ticket: Ticket, by: string | undefined) => void;
 }
@@ -39,19 +33,16 @@ const aloneAfterParts = 64;
 const partsUntilQuiet = 256;
 
 /**
- * Takes the transactions of this server's clients to Raft. Small ones of the same database that follow each other become one entry of the
- * log, if they leave in the same batch. A large one goes in parts, a few at a time: the small ones of other
- * databases get their place between them. The transactions of one database keep their order.
+ * Puts the transactions of this server's clients in the order of the log, and hands them to the group commit. A large one goes in parts, a few
+ * at a time: the small ones of other databases get their place between them. The transactions of one database keep their order.
  */
 export class Proposals {
   readonly #deps: ProposalsDependencies;
-  readonly #delay: CommitDelay;
+  readonly #group: GroupCommit;
   /** Memory for commands. The Raft thread reads a command there without a copy. */
   readonly #commands = new SharedArena();
   /** The proposals that Raft has not committed yet, the oldest first. */
   #proposed: { readonly ticket: Ticket; readonly of: Outgoing }[] = [];
-  /** Small transactions that leave with the next batch. The log gets all transactions in their order. */
-  #gathered: Outgoing[] = [];
   /** Transactions that wait, or of which parts wait. The databases take turns. */
   #waiting = new Map<Replica, Outgoing[]>();
   /** Transactions of which some parts are proposed, and whose last one is not committed. The oldest comes first. */
@@ -66,53 +57,31 @@ export class Proposals {
 
   readonly #allocate: Allocate = (size) => this.#commands.allocate(size);
   readonly #onReady = (): void => this.goOn();
-  readonly #onBatch = (): void => this.#proposeGathered();
 
   constructor(deps: ProposalsDependencies) {
     this.#deps = deps;
-    this.#delay = new CommitDelay(deps.clock, deps.commitDelay, () => this.#release());
+    this.#group = new GroupCommit({ ...deps, propose: (entry) => this.#propose(entry) });
   }
 
   /** Raft has not committed everything yet. */
   get pending(): boolean {
-    return this.#proposed.length + this.#gathered.length + this.#waiting.size > 0;
+    return this.#proposed.length + this.#waiting.size > 0 || !this.#group.isEmpty;
   }
 
   /** Raft works on a proposal, or will in a moment. */
   get underWay(): boolean {
-    return this.#delay.isRunning ? this.#proposed.length > 0 : this.pending;
+    return this.#proposed.length + this.#waiting.size > 0 || this.#group.isDue;
   }
 
   add(outgoing: Outgoing): void {
     const before = this.#waiting.get(outgoing.replica);
     if (before === undefined && outgoing.parts === 1) {
-      this.#gather(outgoing);
+      this.#enter(outgoing);
       return;
     }
     if (before !== undefined) before.push(outgoing);
     else this.#waiting.set(outgoing.replica, [outgoing]);
     this.goOn();
-  }
-
-  #gather(outgoing: Outgoing): void {
-    if (this.#gathered.at(-1)?.join(outgoing) !== true) this.#gathered.push(outgoing);
-    if (!this.#delay.delays(outgoing.replica)) this.#release();
-  }
-
-  /** Lets the gathered transactions leave with the next batch. */
-  #release(): void {
-    this.#delay.end();
-    const proposer = this.#deps.proposer();
-    if (proposer?.beforeBatch === undefined) this.#proposeGathered();
-    else proposer.beforeBatch(this.#onBatch);
-  }
-
-  #proposeGathered(): void {
-    const gathered = this.#gathered;
-    if (gathered.length === 0) return;
-    this.#delay.end();
-    this.#gathered = [];
-    for (const outgoing of gathered) this.#propose(outgoing);
   }
 
   /**
@@ -121,7 +90,8 @@ export class Proposals {
    */
   goOn(): void {
     // A handover must find all transactions that have ended before it.
-    if (this.#delay.isRunning && !this.#deps.mayPropose()) this.#release();
+    if (this.#deps.mayPropose()) this.#group.goOn();
+    else this.#group.sendNow();
     if (this.#goesOn) return;
     while (this.#waiting.size > 0 && this.#deps.mayPropose()) {
       const next = this.#next();
@@ -131,8 +101,8 @@ export class Proposals {
       this.#waiting.delete(replica);
       const [outgoing] = queue;
       if (outgoing === undefined) continue;
-      this.#propose(outgoing);
-      if (outgoing.sent === outgoing.parts) queue.shift();
+      this.#enter(outgoing);
+      if (outgoing.parts === 1 || outgoing.sent === outgoing.parts) queue.shift();
       if (queue.length > 0) this.#waiting.set(replica, queue);
       if (outgoing.parts > 1) {
         this.#goOnLater();
@@ -153,6 +123,7 @@ export class Proposals {
   committed(ticket: Ticket): Outgoing | undefined {
     const proposal = this.#proposed.shift();
     assert(proposal?.ticket === ticket, 'proposals commit in the order they were made');
+    this.#group.committed(ticket);
     const { of } = proposal;
     of.committed++;
     if (of.parts === 1) return of;
@@ -169,9 +140,8 @@ export class Proposals {
    */
   clear(): ReadonlyMap<Replica, number> {
     const begun = this.#unfinished.filter(({ committed }) => committed > 0);
-    this.#delay.end();
+    this.#group.clear();
     this.#proposed = [];
-    this.#gathered = [];
     this.#waiting = new Map();
     this.#unfinished = [];
     this.#partsUnderWay = 0;
@@ -197,20 +167,26 @@ export class Proposals {
     return sent > 0 || oldest === undefined || this.#sentSinceQuiet - oldest.sent < partsUntilQuiet;
   }
 
-  #propose(outgoing: Outgoing): void {
-    this.#proposeGathered();
-    if (outgoing.parts > 1) {
-      if (outgoing.sent === 0) this.#unfinished.push(outgoing);
-      this.#partsUnderWay++;
-      this.#sentSinceQuiet++;
-      this.#sentSinceSmall++;
-    } else this.#sentSinceSmall = 0;
-    const ticket = this.#deps.propose(outgoing.next(this.#allocate));
-    this.#proposed.push({ ticket, of: outgoing });
+  /** Gives a small transaction, or the next part of a large one, its place in the order of the log. */
+  #enter(outgoing: Outgoing): void {
     if (outgoing.parts === 1) {
-      for (const by of outgoing.sessions) this.#deps.onProposed(ticket, by);
+      this.#sentSinceSmall = 0;
+      this.#group.add(outgoing);
+      return;
     }
+    if (outgoing.sent === 0) this.#unfinished.push(outgoing);
+    this.#partsUnderWay++;
+    this.#sentSinceQuiet++;
+    this.#sentSinceSmall++;
+    this.#group.addPart(outgoing, outgoing.nextPart());
     // The disk can read the next part while this one is on its way.
     outgoing.prepare(this.#onReady);
+  }
+
+  #propose({ of, part }: NextEntry): Ticket {
+    const ticket = this.#deps.propose(part ?? of.command(this.#allocate));
+    this.#proposed.push({ ticket, of });
+    if (part === undefined) for (const by of of.sessions) this.#deps.onProposed(ticket, by);
+    return ticket;
   }
 }

@@ -1,5 +1,5 @@
 import type { TraceLine } from '../base/trace.ts';
-import type { CommitDelayLimits } from './commit-delay.ts';
+import type { CommitDelayLimits } from './group-commit.ts';
 import type { FilingDependencies } from './page-filing.ts';
 import type { SpeculationLimits } from './replica.ts';
 

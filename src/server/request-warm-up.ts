@@ -14,7 +14,7 @@ import { type Request, requests } from '../protocol/requests.ts';
 import { responseTable } from '../protocol/responses.ts';
 import { Writer } from '../protocol/words.ts';
 import type { Ticket, Transition } from '../raft/events.ts';
-import type { Proposer } from '../raft/ports.ts';
+import type { Proposer } from '../replica/proposer.ts';
 import { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { warmUp } from '../runtime/process/warm-up.ts';

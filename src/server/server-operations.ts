@@ -1,7 +1,7 @@
 import { statfs } from 'node:fs/promises';
 import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
-import type { RaftThreadStatus } from '../cluster/raft-thread/thread-messages.ts';
+import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
 import type { Gateway } from '../gateway/gateway.ts';
 import type { Subscriptions } from '../live/subscriptions.ts';
 import { system } from '../native/system.ts';

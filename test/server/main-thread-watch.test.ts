@@ -6,16 +6,14 @@ import { VirtualClock } from '../sim/virtual-clock.ts';
 function watched(answers: boolean, per100Ms: number, sleeps = false, leadsFromMs = 0) {
   const clock = new VirtualClock();
   const seen = { hangs: 0, asked: 0 };
-  let count = 0;
   const watch = new MainThreadWatch({
     clock,
     limitMs: 1000,
     leads: () => clock.now() >= leadsFromMs,
-    ask: () => {
+    ask: (answered) => {
       seen.asked++;
-      if (answers) count++;
+      if (answers) answered();
     },
-    answers: () => count,
     activity: () => ({ processorMs: (clock.now() / 100) * per100Ms, sleeps }),
     hangs: () => seen.hangs++,
   });

@@ -8,12 +8,9 @@ import {
   DescriptorReceiver,
   DescriptorSender,
 } from '../../src/cluster/raft-thread/peer-handover.ts';
-import {
-  type RelayMessage,
-  RelayReceiver,
-  RelaySender,
-} from '../../src/cluster/raft-thread/peer-relay.ts';
+import { borrowSocket, lendSocket } from '../../src/cluster/raft-thread/peer-relay.ts';
 import { connectTo } from '../../src/native/endpoints.ts';
+import { connectedChannels } from '../threads/channels.ts';
 import {
   adopt,
   append,
@@ -261,10 +258,7 @@ t.test(
 t.test('a socket moves to another thread without losing bytes', async (t) => {
   const sender = new DescriptorSender();
   const sockets = new Map<number, Socket>();
-  const receiver = new DescriptorReceiver(sender.address, {
-    probed: () => sender.confirmed(),
-    received: (number, socket) => void sockets.set(number, socket),
-  });
+  const receiver = new DescriptorReceiver(sender.address, () => sender.confirmed());
   t.teardown(() => {
     sender.close();
     receiver.close();
@@ -286,6 +280,7 @@ t.test('a socket moves to another thread without losing bytes', async (t) => {
     accepted.read(0);
     await until(() => accepted.readableLength > 0);
     t.equal(String(sender.send(7, accepted)), 'before ');
+    receiver.take(7, (socket) => sockets.set(7, socket));
     await until(() => accepted.destroyed && sockets.has(7));
     const moved = sockets.get(7);
     client.write('after');
@@ -304,25 +299,13 @@ t.test('a relayed connection loses no bytes, and limits how many are on their wa
   const client = connect(Number(peer.address.split(':')[1]));
   t.teardown(() => client.destroy());
   await until(() => peer.sockets.length === 1);
-  const inFlight: RelayMessage[] = [];
-  let held = false;
-  const receiver: RelayReceiver = new RelayReceiver((message) => sender.receive(message));
-  const sender = new RelaySender(
-    (message) => void (held ? inFlight.push(message) : receiver.receive(message)),
-  );
-  const stream = receiver.add(1);
-  sender.add(1, peer.sockets[0] as Socket);
-  held = true;
+  const [main, raft] = connectedChannels(t);
+  const accepted = peer.sockets[0] as Socket;
+  const stream = borrowSocket(raft, lendSocket(main, accepted));
   const sent = Buffer.alloc(16 * 1024 * 1024, 'x');
   client.write(sent);
   await turns(500);
-  const waiting = inFlight.reduce(
-    (sum, m) => sum + (m.type === 'relayBytes' ? m.bytes.length : 0),
-    0,
-  );
-  t.ok(waiting < 1.5 * 1024 * 1024, `${waiting} bytes`);
-  held = false;
-  for (const message of inFlight) receiver.receive(message);
+  t.ok(accepted.bytesRead < 1.5 * 1024 * 1024, `${accepted.bytesRead} bytes`);
   let received = 0;
   for await (const bytes of stream) {
     received += (bytes as Buffer).length;

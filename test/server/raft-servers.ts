@@ -179,6 +179,7 @@ export class TestServer {
   propose(text: string): void {
     const { consensus, proposer } = this.host;
     this.machine.own.set(proposer.propose(consensus.latest.term, command(text)), text);
+    proposer.batches?.send();
   }
 
   async stop(): Promise<void> {

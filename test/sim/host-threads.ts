@@ -6,16 +6,11 @@ import {
   NodeEnd,
   type RemoteNodeDependencies,
 } from '../../src/cluster/raft-thread/node-end.ts';
+import { services } from '../../src/cluster/raft-thread/services.ts';
 import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
-import { ThreadChannel } from '../../src/cluster/raft-thread/thread-channel.ts';
-import type {
-  FromNode,
-  FromRaft,
-  ToNode,
-  ToRaft,
-} from '../../src/cluster/raft-thread/thread-messages.ts';
 import { ThreadRequests } from '../../src/cluster/raft-thread/thread-requests.ts';
 import type { RaftStore } from '../../src/raft/ports.ts';
+import { Channel } from '../../src/threads/channel.ts';
 import type { HostClock } from './host-clock.ts';
 import type { RaftProcess } from './network.ts';
 import { type PortOptions, SimulatedPort } from './simulated-port.ts';
@@ -50,16 +45,17 @@ export interface ThreadsDependencies {
 export function connectThreads(deps: ThreadsDependencies): Threads {
   const { clocks, random, createMachine, createRaft } = deps;
   const port = new SimulatedPort(clocks.world, [clocks.main, clocks.raft], random, deps.port);
-  const main = new ThreadChannel<ToRaft, FromRaft>(port, clocks.main);
-  const raft = new ThreadChannel<FromRaft, ToRaft>(port.other, clocks.raft);
+  const main = new Channel(port, clocks.main);
+  const raft = new Channel(port.other, clocks.raft);
   const lease = new SharedLease(clocks.main);
-  const requests = new ThreadRequests(main, clocks.main, lease);
-  const machineEnd = new MachineEnd(main, requests, createMachine(requests));
-  const nodeEnd = new NodeEnd(raft, lease, (node) =>
-    createRaft({ ...node, awaiting: awaitingSnapshots }),
-  );
-  main.listen((message) => machineEnd.receive(message as FromNode), undefined);
-  raft.listen((message) => nodeEnd.receive(message as ToNode), undefined);
+  const machine = createMachine(new ThreadRequests(main, lease));
+  main.serve(services.machine, new MachineEnd(main, machine));
+  const nodeEnd = new NodeEnd({
+    channel: raft,
+    lease,
+    createNode: (node) => createRaft({ ...node, awaiting: awaitingSnapshots }),
+  });
+  raft.serve(services.node, nodeEnd);
   return {
     raft: nodeEnd.node,
     holdUp: (byMs) => port.holdUp(byMs),

@@ -263,6 +263,7 @@ export class Host<S extends Service = Service> {
   /** Promises go on when their process has ended. What they still request must not reach the next run's disk. */
   #observedRequests(requests: RaftRequests): RaftRequests {
     const { around } = this.#deps;
+    const { batches } = requests;
     const run = this.#run;
     return {
       leaseHeld: (term) => run === this.#run && requests.leaseHeld(term),
@@ -271,11 +272,12 @@ export class Host<S extends Service = Service> {
         around.proposing(this.id);
         return requests.propose(term, command);
       },
-      ...(requests.beforeBatch !== undefined && {
-        beforeBatch: (propose) => {
-          if (run === this.#run) requests.beforeBatch?.(propose);
+      batches: batches && {
+        send: () => {
+          if (run === this.#run) batches.send();
         },
-      }),
+        reads: batches.reads,
+      },
       ask: (question) => {
         if (run !== this.#run) return neverSettled;
         const floor = around.checkers.acknowledgedIndex;

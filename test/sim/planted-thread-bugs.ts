@@ -18,13 +18,9 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a write that its client was told is lost is committed on top of what others wrote since',
   },
   'a transfer overtakes what was proposed before it': {
-    file: 'src/cluster/raft-thread/thread-requests.ts',
-    patches: [
-      {
-        find: '    this.#closeBatch();\n    const ticket',
-        replace: '    const ticket',
-      },
-    ],
+    file: 'src/replica/proposals.ts',
+    patches: [{ find: '    else this.#group.sendNow();\n', replace: '' }],
+    step: 2,
     why: 'a write that was there before the handover is lost with it',
   },
   'the machine proposes while leadership is handed over': {
@@ -57,17 +53,10 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the snapshot holds half of one state and half of another',
   },
   'own entries travel twice between the threads': {
-    file: 'src/cluster/raft-thread/thread-messages.ts',
+    file: 'src/cluster/raft-thread/packed-entries.ts',
     patches: [
-      { find: 'tickets.push(ticket ?? 0);', replace: 'tickets.push(0);' },
-      {
-        find: 'sizes.push(ticket === undefined ? entry.data.length : 0);',
-        replace: 'sizes.push(entry.data.length);',
-      },
-      {
-        find: 'if (ticket === undefined) data.push(entry.data);',
-        replace: 'data.push(entry.data);',
-      },
+      { find: 'ticket ?? 0, size', replace: '0 * (ticket ?? 0), size' },
+      { find: 'ticket === undefined ? entry.data.length : 0', replace: 'entry.data.length' },
     ],
     why: 'a leader applies its own transactions as if they were those of another',
   },

@@ -6,8 +6,8 @@ import { FollowerReads } from '../../src/gateway/reads/follower-reads.ts';
 import { LeaderProof } from '../../src/gateway/reads/read-proof.ts';
 import type { EntryName } from '../../src/protocol/log.ts';
 import type { Applied, Ticket, Transition } from '../../src/raft/events.ts';
-import type { Proposer } from '../../src/raft/ports.ts';
 import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';
+import type { Proposer } from '../../src/replica/proposer.ts';
 import { type Chain, emptyChain, extendChain } from './chain.ts';
 import type { Service } from './service.ts';
 
@@ -121,6 +121,7 @@ export class RegisterMachine implements Service {
     const term = this.leadingTerm;
     assert(term !== undefined && this.#proposer !== undefined, 'only a leader is asked to write');
     const ticket = this.#proposer.propose(term, command);
+    this.#proposer.batches?.send();
     this.#proposed.push({ ticket, command, done });
   }
 

@@ -1,6 +1,7 @@
 import type { ServerId, Term } from '../../src/base/ids.ts';
 import type { Consensus } from '../../src/gateway/ports/consensus.ts';
-import type { Proposer, StateMachine } from '../../src/raft/ports.ts';
+import type { StateMachine } from '../../src/raft/ports.ts';
+import type { Proposer } from '../../src/replica/proposer.ts';
 import type { Chain } from './chain.ts';
 
 /** What one process serves its clients: a state machine, and whatever stands before it. */

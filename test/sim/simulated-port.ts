@@ -1,7 +1,6 @@
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
-import type { Transfer } from '../../src/cluster/raft-thread/snapshot-stream.ts';
-import type { Port } from '../../src/cluster/raft-thread/thread-channel.ts';
+import type { Port } from '../../src/threads/channel.ts';
 import type { HostClock } from './host-clock.ts';
 
 /** How long messages wait until a thread looks at them. Times are in milliseconds. */
@@ -50,7 +49,7 @@ export class SimulatedPort implements Port {
     return this;
   }
 
-  postMessage(message: unknown, transfer: Transfer): void {
+  postMessage(message: unknown, transfer: readonly ArrayBuffer[]): void {
     this.other.#deliver(structuredClone(message, { transfer: [...transfer] }));
   }
 

@@ -2,7 +2,7 @@ import t from 'tap';
 import type { Term } from '../../src/base/ids.ts';
 import { type Command, decodeCommand, pageBytes } from '../../src/protocol/commands.ts';
 import type { Transition } from '../../src/raft/events.ts';
-import type { Proposer } from '../../src/raft/ports.ts';
+import type { Proposer } from '../../src/replica/proposer.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import type { Database } from '../../src/vfs/versions/database.ts';
@@ -16,12 +16,12 @@ class Leader {
   readonly consensus = new FakeConsensus();
   readonly machine: SqlStateMachine;
   readonly store = new PageStore({ entryPages });
-  #leave: (() => void) | undefined;
+  readonly #clock = new VirtualClock();
 
   constructor() {
     this.store.takesParts = true;
     this.machine = new SqlStateMachine({
-      clock: new VirtualClock(),
+      clock: this.#clock,
       store: this.store,
       limits: { maxDatabases: 9, maxSpeculativeTransactions: 100, maxSpeculativePages: 1000 },
       onStopped: (reason) => {
@@ -32,9 +32,7 @@ class Leader {
     this.consensus.committing = false;
     const proposer: Proposer = {
       propose: (term, command) => this.consensus.propose(term, command),
-      beforeBatch: (run) => {
-        this.#leave = run;
-      },
+      batches: { send: () => {}, reads: () => 0 },
     };
     this.machine.proposeTo(proposer);
     this.consensus.lead();
@@ -55,7 +53,7 @@ class Leader {
   }
 
   leave(): void {
-    this.#leave?.();
+    while (this.#clock.runNext(this.#clock.now()));
   }
 
   /** The commands that Raft has: the database of each, and its pages with the value of their bytes. */

@@ -4,7 +4,8 @@ import type { Consensus } from '../../src/gateway/ports/consensus.ts';
 import type { Configuration, EntryName } from '../../src/protocol/log.ts';
 import { encoded, type UnencodedPart } from '../../src/protocol/unencoded-part.ts';
 import type { Applied, Change, Ticket, Transition } from '../../src/raft/events.ts';
-import type { Proposer, StateMachine } from '../../src/raft/ports.ts';
+import type { StateMachine } from '../../src/raft/ports.ts';
+import type { Proposer } from '../../src/replica/proposer.ts';
 
 export const selfId = 1n as ServerId;
 export const selfAddress = '127.0.0.1:9001';

@@ -2,8 +2,9 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Applied, Change, Settlement, Ticket, Transition } from '../../raft/events.ts';
-import type { Proposer, StateMachine } from '../../raft/ports.ts';
+import type { StateMachine } from '../../raft/ports.ts';
 import type { EntryName, Snapshot, SnapshotData } from '../../raft/types.ts';
+import type { Proposer } from '../../replica/proposer.ts';
 
 /** What Raft is asked besides proposals. */
 export type RaftQuestion =

@@ -9,9 +9,7 @@ export interface MainThreadWatchDependencies {
   /** Only a leader that hangs does harm: the other servers replace no leader whose Raft thread works. */
   readonly leads: () => boolean;
   /** Asks the main thread for an answer. */
-  readonly ask: () => void;
-  /** The number of answers so far. */
-  readonly answers: () => number;
+  readonly ask: (answered: () => void) => void;
   readonly activity: () => ThreadActivity;
   /** Called once, when the main thread hangs. */
   readonly hangs: () => void;
@@ -36,8 +34,7 @@ export class MainThreadWatch {
   readonly #deps: MainThreadWatchDependencies;
   readonly #everyMs: number;
   #timer: Timer | undefined;
-  /** The number of answers when the last question was asked. Undefined: none is open. */
-  #answers: number | undefined;
+  #awaitsAnswer = false;
   #silentMs = 0;
   #before: ThreadActivity | undefined;
 
@@ -55,15 +52,19 @@ export class MainThreadWatch {
     this.#timer = this.#deps.clock.after(this.#everyMs, () => this.#look());
   }
 
+  #ask(): void {
+    this.#awaitsAnswer = true;
+    this.#deps.ask(() => {
+      this.#awaitsAnswer = false;
+    });
+  }
+
   #look(): void {
-    const { activity, answers, ask, hangs, leads, limitMs } = this.#deps;
-    const count = answers();
-    if (!leads()) this.#answers = undefined;
-    else if (count !== this.#answers) {
-      this.#answers = count;
+    const { activity, hangs, leads, limitMs } = this.#deps;
+    if (!leads() || !this.#awaitsAnswer) {
       this.#silentMs = 0;
       this.#before = undefined;
-      ask();
+      if (leads()) this.#ask();
     } else {
       const now = activity();
       const ranMs = now.processorMs - (this.#before ?? now).processorMs;

@@ -1,11 +1,13 @@
-import { unreachable } from '../../base/assert.ts';
+import type { Term } from '../../base/ids.ts';
 import type { Driver, DriverDependencies } from '../../raft/driver.ts';
+import type { Ticket } from '../../raft/events.ts';
 import type { RaftStore } from '../../raft/ports.ts';
+import type { Channel } from '../../threads/channel.ts';
+import type { RaftQuestion } from '../consensus/raft-consensus.ts';
+import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { RemoteMachine, RemoteSnapshot } from './remote-machine.ts';
+import { type NodeService, services } from './services.ts';
 import type { SharedLease } from './shared-lease.ts';
-import { SnapshotBorrower, SnapshotLender } from './snapshot-stream.ts';
-import type { ThreadChannel } from './thread-channel.ts';
-import { type FromRaft, type ToNode, type ToRaft, unbatchProposals } from './thread-messages.ts';
 
 /** What the main thread uses of Raft. */
 export interface RemoteNode {
@@ -18,70 +20,50 @@ export interface RemoteNode {
 /** The parts of Raft that are on the main thread. */
 export type RemoteNodeDependencies = Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease'>;
 
+/** The dependencies of `NodeEnd`. */
+export interface NodeEndDependencies<Node> {
+  readonly channel: Channel;
+  readonly lease: SharedLease;
+  /** Makes Raft with these parts. Its store must be wrapped by `awaitingSnapshots`. */
+  readonly createNode: (deps: RemoteNodeDependencies) => Node;
+  /** Called with the shared memory of each command, which the log keeps alive. */
+  readonly onShared?: (memory: SharedArrayBuffer) => void;
+}
+
 /** Connects Raft with the state machine on the main thread. */
-export class NodeEnd<Node extends RemoteNode> {
+export class NodeEnd<Node extends RemoteNode> implements NodeService {
   readonly node: Node;
   readonly #machine: RemoteMachine;
-  readonly #lender: SnapshotLender;
-  readonly #borrower: SnapshotBorrower;
+  readonly #packing = new CommandPacking();
+  readonly #onShared: NodeEndDependencies<Node>['onShared'];
 
-  /** @param createNode makes Raft with these parts. Its store must be wrapped by `awaitingSnapshots`. */
-  constructor(
-    channel: ThreadChannel<FromRaft, ToRaft>,
-    lease: SharedLease,
-    createNode: (deps: RemoteNodeDependencies) => Node,
-  ) {
-    this.#lender = new SnapshotLender((message, transfer) =>
-      channel.post({ type: 'raftSnapshot', message }, transfer),
-    );
-    this.#borrower = new SnapshotBorrower((message) =>
-      channel.post({ type: 'mainSnapshot', message }),
-    );
-    this.#machine = new RemoteMachine(channel, this.#lender, this.#borrower, (bytes) =>
-      this.node.handedOut(bytes),
-    );
+  constructor({ channel, createNode, lease, onShared }: NodeEndDependencies<Node>) {
+    const main = channel.remote(services.machine);
+    this.#onShared = onShared;
+    this.#machine = new RemoteMachine(channel, (bytes) => this.node.handedOut(bytes));
     this.node = createNode({
       machine: this.#machine,
-      onSettle: (settlement) => channel.post({ type: 'settle', settlement }),
+      onSettle: (settlement) => main.tell('settle', settlement),
       onLease: (until, term) => lease.set(until, term),
     });
   }
 
-  receive(message: ToNode): void {
-    switch (message.type) {
-      case 'propose': {
-        const proposals = unbatchProposals(message);
-        this.node.driver.request({ type: 'propose', term: message.term, proposals });
-        return;
-      }
-      case 'committed':
-        this.#machine.awaits(message.entry.index);
-        this.node.driver.request(message);
-        return;
-      case 'read':
-      case 'change':
-      case 'transfer':
-        this.node.driver.request(message);
-        return;
-      case 'mainSnapshot':
-        this.#borrower.receive(message.message);
-        return;
-      case 'raftSnapshot':
-        this.#lender.receive(message.message);
-        return;
-      case 'snapshotReady':
-        this.#machine.snapshotReady(message);
-        return;
-      case 'restored':
-        this.#machine.restored(message);
-        return;
-      case 'applied':
-        this.node.applied(message.bytes);
-        return;
-      default:
-        unreachable(message);
-        return;
-    }
+  propose(term: Term, firstTicket: Ticket, commands: readonly PackedCommand[]): void {
+    const proposals = commands.map((packed, at) => {
+      const command = this.#packing.unpack(packed);
+      if (command.buffer instanceof SharedArrayBuffer) this.#onShared?.(command.buffer);
+      return { ticket: firstTicket + at, command };
+    });
+    this.node.driver.request({ type: 'propose', term, proposals });
+  }
+
+  ask(ticket: Ticket, question: RaftQuestion): void {
+    if (question.type === 'committed') this.#machine.awaits(question.entry.index);
+    this.node.driver.request({ ...question, ticket });
+  }
+
+  applied(bytes: number): void {
+    this.node.applied(bytes);
   }
 }
 

@@ -65,7 +65,7 @@ export class DescriptorSender {
     });
   }
 
-  /** Call this when the receiver has got the first descriptor: see `DescriptorEvents.probed`. */
+  /** Call this when the receiver has got the first descriptor: see `DescriptorReceiver`. */
   confirmed(): void {
     this.#listening?.close();
     this.#listening = undefined;
@@ -149,11 +149,15 @@ export class DescriptorSender {
 
 /** The receiving end, on the thread that gets the connections. */
 export class DescriptorReceiver {
-  readonly #events: DescriptorEvents;
+  readonly #probed: () => void;
+  /** A socket and the message with its number take different ways: the first to arrive waits here for the other. */
+  readonly #sockets = new Map<number, Socket>();
+  readonly #takers = new Map<number, (socket: Socket) => void>();
   #pipe: Pipe | undefined;
 
-  constructor(address: HandoverAddress, events: DescriptorEvents) {
-    this.#events = events;
+  /** @param probed the first descriptor has arrived. The sender must be told: call `DescriptorSender.confirmed` there. */
+  constructor(address: HandoverAddress, probed: () => void) {
+    this.#probed = probed;
     try {
       this.#connect(address);
     } catch {
@@ -162,9 +166,27 @@ export class DescriptorReceiver {
     }
   }
 
+  /**
+   * Calls `use` when the socket with this number has arrived. The socket starts to read when it gets its first `data` listener. It does not have
+   * the bytes that `DescriptorSender.send` has returned.
+   */
+  take(number: number, use: (socket: Socket) => void): void {
+    this.#takers.set(number, use);
+    this.#handOut(number);
+  }
+
   close(): void {
     this.#pipe?.close();
     this.#pipe = undefined;
+    for (const socket of this.#sockets.values()) socket.destroy();
+  }
+
+  #handOut(number: number): void {
+    const [socket, use] = [this.#sockets.get(number), this.#takers.get(number)];
+    if (socket === undefined || use === undefined) return;
+    this.#sockets.delete(number);
+    this.#takers.delete(number);
+    use(socket);
   }
 
   #connect({ name, token }: HandoverAddress): void {
@@ -192,23 +214,17 @@ export class DescriptorReceiver {
     }
     const number = Number(Buffer.from(bytes).toString());
     if (number !== PROBE) {
-      this.#events.received(number, readIntoSlabs(handle));
+      // An error before the socket is taken is noticed by its new owner.
+      this.#sockets.set(
+        number,
+        readIntoSlabs(handle).on('error', () => {}),
+      );
+      this.#handOut(number);
       return;
     }
     handle.close();
-    this.#events.probed();
+    this.#probed();
   }
-}
-
-/** What a receiver reports. */
-export interface DescriptorEvents {
-  /** The first descriptor has arrived. The sender must be told: call `DescriptorSender.confirmed` there. */
-  probed(): void;
-  /**
-   * A socket has arrived. It starts to read when it gets its first `data` listener. It does not have the bytes that
-   * `DescriptorSender.send` has returned.
-   */
-  received(number: number, socket: Socket): void;
 }
 
 /** Stops reading. Returns the bytes that were read and not used yet. */

@@ -1,5 +1,5 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
-import type { RaftThreadData } from './thread-messages.ts';
+import type { RaftThreadData } from './services.ts';
 
 /** The compiled file runs the compiled thread, the source runs the source. */
 const ENTRY = new URL(

@@ -1,33 +1,33 @@
 import type { Socket } from 'node:net';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
-import { loadNativeAddon } from '../../native/addon.ts';
 import type { Transition } from '../../raft/events.ts';
-import type { Proposer, StateMachine } from '../../raft/ports.ts';
+import type { StateMachine } from '../../raft/ports.ts';
+import type { Proposer } from '../../replica/proposer.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
+import { Channel } from '../../threads/channel.ts';
+import { unpackError } from '../../threads/packed-error.ts';
+import type { Remote } from '../../threads/remote.ts';
 import { RaftConsensus } from '../consensus/raft-consensus.ts';
 import type { Introduction } from '../peers/introduction.ts';
 import type { PeerTlsOptions } from '../peers/peer-tls.ts';
-import { newLane } from './fast-lane.ts';
 import { MachineEnd } from './machine-end.ts';
 import { PageAnswer } from './page-answer.ts';
 import { DescriptorSender } from './peer-handover.ts';
-import { RelaySender } from './peer-relay.ts';
+import { lendSocket } from './peer-relay.ts';
 import { runRaftProgram } from './raft-program.ts';
-import { SharedLease } from './shared-lease.ts';
-import { ThreadChannel } from './thread-channel.ts';
 import {
-  type FromRaft,
   type RaftThreadData,
+  type RaftThreadService,
   type RaftThreadStatus,
-  type ToRaft,
-  unpackError,
-} from './thread-messages.ts';
+  services,
+} from './services.ts';
+import { SharedLease } from './shared-lease.ts';
 import { ThreadRequests } from './thread-requests.ts';
 
 /** How Raft runs. */
-export type RaftThreadOptions = Omit<RaftThreadData, 'handover' | 'lease' | 'lane' | 'answers'>;
+export type RaftThreadOptions = Omit<RaftThreadData, 'handover' | 'lease'>;
 
 /** What the Raft thread works for. */
 export interface RaftThreadDependencies {
@@ -53,18 +53,12 @@ export class RaftThread {
   readonly proposer: Proposer;
   readonly #deps: RaftThreadDependencies;
   readonly #worker: Worker;
-  readonly #channel: ThreadChannel<ToRaft, FromRaft>;
-  readonly #machineEnd: MachineEnd;
+  readonly #channel: Channel;
+  readonly #thread: Remote<RaftThreadService>;
   readonly #descriptors = new DescriptorSender();
-  readonly #relay: RelaySender;
-  readonly #statusRequests = new Map<number, StatusRequest>();
-  readonly #repairs = new Map<number, (repaired: Repaired) => void>();
-  readonly #answers = new Int32Array(new SharedArrayBuffer(4));
-  #lastNumber = 0;
-  #stopping = false;
-  #over = false;
-  #started: { resolve(): void; reject(error: Error): void } | undefined;
-  #stopped: () => void = () => {};
+  #lastSocket = 0;
+  #isStarting = false;
+  #isStopping = false;
 
   /** The same as `new RaftThread` and `begin`. */
   static async start(
@@ -85,17 +79,12 @@ export class RaftThread {
   constructor(options: RaftThreadOptions, deps: RaftThreadDependencies) {
     this.#deps = deps;
     const lease = new SharedLease(nodeClock);
-    const lane = loadNativeAddon().addon === undefined ? undefined : newLane();
-    const data: RaftThreadData = {
-      ...options,
-      handover: this.#descriptors.address,
-      lease: lease.memory,
-      lane: lane?.other,
-      answers: this.#answers,
-    };
+    const data = { ...options, handover: this.#descriptors.address, lease: lease.memory };
     this.#worker = runRaftProgram(data, options.log === undefined ? [] : [options.log]);
-    this.#channel = new ThreadChannel(this.#worker, nodeClock);
-    const requests = new ThreadRequests(this.#channel, nodeClock, lease);
+    const channel = new Channel(this.#worker, nodeClock);
+    this.#channel = channel;
+    this.#thread = channel.remote(services.raftThread);
+    const requests = new ThreadRequests(channel, lease);
     this.proposer = requests;
     this.consensus = new RaftConsensus({
       self: options.node.self.id,
@@ -103,9 +92,13 @@ export class RaftThread {
       requests,
       onTransition: deps.onTransition,
     });
-    this.#machineEnd = new MachineEnd(this.#channel, requests, this.consensus);
-    this.#relay = new RelaySender((message) => this.#channel.post({ type: 'relay', message }));
-    this.#channel.listen((message) => this.#receive(message), lane?.own);
+    channel.serve(services.machine, new MachineEnd(channel, this.consensus));
+    channel.serve(services.logger, deps.logger);
+    channel.serve(services.mainThread, {
+      areYouThere: () => {},
+      probed: () => this.#descriptors.confirmed(),
+      fatal: (error) => this.#fail(unpackError(error)),
+    });
     this.#worker.on('error', (error: Error) => this.#fail(error));
     this.#worker.on('messageerror', (error) => this.#fail(error));
     this.#worker.on('exit', (code) => this.#exited(code));
@@ -116,14 +109,10 @@ export class RaftThread {
    * own listeners. @param leftover bytes that were read behind CONNECT
    */
   adoptPeer(socket: Socket, sender: Introduction, leftover: Buffer): void {
-    const number = ++this.#lastNumber;
     // The session of a TLS connection cannot change threads.
-    const isMovable = !('encrypted' in socket);
-    const unread = isMovable ? this.#descriptors.send(number, socket) : undefined;
-    const relayed = unread === undefined;
-    if (relayed) this.#relay.add(number, socket);
-    const bytes = new Uint8Array(relayed ? leftover : Buffer.concat([leftover, unread]));
-    this.#channel.post({ type: 'adopt', number, sender, leftover: bytes, relayed });
+    if (!('encrypted' in socket) && this.#move(socket, leftover, sender)) return;
+    const relayed = lendSocket(this.#channel, socket);
+    this.#thread.tell('adoptRelayed', relayed, new Uint8Array(leftover), sender);
   }
 
   /**
@@ -131,32 +120,22 @@ export class RaftThread {
    * cannot move to the Raft thread: then the caller keeps it.
    */
   adoptTls(socket: Socket, first: Buffer): boolean {
-    const number = ++this.#lastNumber;
-    const unread = this.#descriptors.send(number, socket);
-    if (unread === undefined) return false;
-    const leftover = new Uint8Array(Buffer.concat([first, unread]));
-    this.#channel.post({ type: 'adoptTls', number, leftover });
-    return true;
+    return this.#move(socket, first, undefined);
   }
 
   /** Tells the name of its cluster to other servers, and refuses those of other clusters. Call it before `begin`, if possible. */
   useCluster(name: string): void {
-    this.#channel.post({ type: 'cluster', name });
+    this.#thread.tell('useCluster', name);
   }
 
   /** Changes the certificates, and who may connect as a server. */
   useTls(tls: PeerTlsOptions): void {
-    this.#channel.post({ type: 'tls', tls });
+    this.#thread.tell('useTls', tls);
   }
 
   /** What Raft knows of this server and of the others. Rejects when the thread has ended. */
   status(): Promise<RaftThreadStatus> {
-    if (this.#over || this.#stopping) return Promise.reject(new Error('Raft has stopped'));
-    const request = ++this.#lastNumber;
-    return new Promise((resolve, reject) => {
-      this.#statusRequests.set(request, { resolve, reject });
-      this.#channel.post({ type: 'status', request });
-    });
+    return this.#thread.call('status');
   }
 
   /**
@@ -164,10 +143,9 @@ export class RaftThread {
    * Undefined: nobody has it, or nobody has answered within a second.
    */
   rescue(checksum: number): Uint8Array | undefined {
-    if (this.#over || this.#stopping) return undefined;
+    if (!this.#channel.isOpen || this.#isStopping) return undefined;
     const answer = new PageAnswer();
-    this.#channel.post({ type: 'rescue', checksum, answer: answer.memory });
-    this.#channel.flush();
+    this.#thread.tellNow('rescue', checksum, answer.memory);
     const page = answer.wait(rescueMs);
     const fields = {
       outcome: page === undefined ? 'no server has it' : 'another server has sent it',
@@ -176,45 +154,34 @@ export class RaftThread {
     return page;
   }
 
-  /** See `DiskRaftStore.repair`. Never resolves when the thread ends before. */
+  /** See `DiskRaftStore.repair`. Rejects when the thread ends before. */
   repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired> {
-    const request = ++this.#lastNumber;
-    return new Promise((resolve) => {
-      this.#repairs.set(request, resolve);
-      this.#channel.post({ type: 'repair', request, damage, page });
-    });
+    return this.#thread.call('repair', damage, page);
   }
 
   /** Changes which lines of the log the thread sends. */
   setLogLevel(level: string): void {
-    this.#channel.post({ type: 'logLevel', level });
+    this.#thread.tell('setLogLevel', level);
   }
 
   /** See `Driver.wantSnapshot`. */
   wantSnapshot(): void {
-    if (!this.#over && !this.#stopping) this.#channel.post({ type: 'wantSnapshot' });
+    this.#thread.tell('wantSnapshot');
   }
 
   /** See `keepCompiledCode`. */
   keepCompiledCode(): void {
-    if (!this.#over && !this.#stopping) this.#channel.post({ type: 'keepCompiledCode' });
+    this.#thread.tell('keepCompiledCode');
   }
 
   /** Ends the thread after its disk writes. Requests that wait fail: hand over leadership before (`transfer`). */
   async stop(): Promise<void> {
-    if (this.#stopping) return;
-    this.#stopping = true;
-    this.#channel.flush();
-    if (!this.#over) {
-      await new Promise<void>((resolve) => {
-        this.#stopped = resolve;
-        this.#channel.post({ type: 'stop' });
-        this.#channel.flush();
-      });
-    }
-    this.#end();
+    if (this.#isStopping) return;
+    this.#isStopping = true;
+    // The call fails when the thread has failed, which `fatal` or `begin` reports.
+    await this.#thread.call('stop').catch(() => {});
+    this.#channel.close(new Error('Raft has stopped'));
     this.#descriptors.close();
-    this.#relay.close();
     await this.#worker.terminate();
     this.consensus.stop();
   }
@@ -224,12 +191,12 @@ export class RaftThread {
    * damaged: with an error whose `name` is StorageError.
    */
   async begin(): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      this.#started = { resolve, reject };
-      this.#channel.post({ type: 'start' });
-      // The caller compiles SQLite next, which keeps this thread busy.
-      this.#channel.flush();
-    });
+    this.#isStarting = true;
+    const started = this.#thread.call('start');
+    // The caller compiles SQLite next, which keeps this thread busy.
+    this.#channel.flush();
+    await started;
+    this.#isStarting = false;
     if (await this.#descriptors.works()) return;
     this.#descriptors.close();
     this.#deps.logger.warn(
@@ -238,73 +205,25 @@ export class RaftThread {
     );
   }
 
-  #receive(message: FromRaft): void {
-    if (this.#over) return;
-    switch (message.type) {
-      case 'started':
-        this.#started?.resolve();
-        this.#started = undefined;
-        return;
-      case 'areYouThere':
-        Atomics.add(this.#answers, 0, 1);
-        return;
-      case 'probed':
-        this.#descriptors.confirmed();
-        return;
-      case 'relay':
-        this.#relay.receive(message.message);
-        return;
-      case 'log':
-        this.#deps.logger[message.level](message.fields, message.message);
-        return;
-      case 'status':
-        this.#statusRequests.get(message.request)?.resolve(message.status);
-        this.#statusRequests.delete(message.request);
-        return;
-      case 'repaired':
-        this.#repairs.get(message.request)?.(message.repaired);
-        this.#repairs.delete(message.request);
-        return;
-      case 'fatal':
-        this.#fail(unpackError(message.error));
-        return;
-      case 'stopped':
-        this.#stopped();
-        return;
-      default:
-        this.#machineEnd.receive(message);
-    }
+  /** Returns false when the socket cannot move to the Raft thread. @param read the bytes that were read from it, and not used */
+  #move(socket: Socket, read: Buffer, sender: Introduction | undefined): boolean {
+    const number = ++this.#lastSocket;
+    const unread = this.#descriptors.send(number, socket);
+    if (unread === undefined) return false;
+    this.#thread.tell('adopt', number, new Uint8Array(Buffer.concat([read, unread])), sender);
+    return true;
   }
 
-  /** Nothing comes from the thread any more. */
-  #end(): void {
-    this.#over = true;
-    this.#channel.close();
-    this.#machineEnd.close();
-    for (const { reject } of this.#statusRequests.values()) reject(new Error('Raft has stopped'));
-    this.#statusRequests.clear();
+  /** Nothing comes from the thread any more. During the start `begin` reports the error. */
+  #fail(error: Error): void {
+    if (!this.#channel.isOpen) return;
+    this.#channel.close(error);
+    if (!this.#isStarting) this.#deps.fatal(error);
   }
 
   #exited(code: number): void {
-    if (this.#stopping) this.#stopped();
-    else this.#fail(new Error(`the Raft thread ended with code ${code}`));
+    const error = new Error(`the Raft thread ended with code ${code}`);
+    if (this.#isStopping) this.#channel.close(error);
+    else this.#fail(error);
   }
-
-  #fail(error: Error): void {
-    if (this.#over) return;
-    this.#end();
-    this.#stopped();
-    if (this.#started === undefined) {
-      this.#deps.fatal(error);
-      return;
-    }
-    const { reject } = this.#started;
-    this.#started = undefined;
-    reject(error);
-  }
-}
-
-interface StatusRequest {
-  resolve(status: RaftThreadStatus): void;
-  reject(error: Error): void;
 }

@@ -1,12 +1,15 @@
 import { assert } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
-import type { FiledChanges } from '../../protocol/held-file.ts';
 import type { Applied, Transition } from '../../raft/events.ts';
 import type { StateMachine } from '../../raft/ports.ts';
 import type { Snapshot, SnapshotData } from '../../raft/types.ts';
-import type { SnapshotBorrower, SnapshotLender } from './snapshot-stream.ts';
-import type { ThreadChannel } from './thread-channel.ts';
-import { batchApplied, type FromRaft, type ToRaft } from './thread-messages.ts';
+import type { Channel } from '../../threads/channel.ts';
+import { lendData } from '../../threads/lent-data.ts';
+import type { Parcel } from '../../threads/parcel.ts';
+import type { Remote } from '../../threads/remote.ts';
+import { borrowSnapshot, lendSnapshot } from './lent-snapshot.ts';
+import { type PackedEntries, packEntries } from './packed-entries.ts';
+import { type MachineService, services } from './services.ts';
 
 /** After a start there may be a long log to apply. The main thread applies the first part while this thread copies the next one. */
 const mostBytesTogether = 8 * 1024 * 1024;
@@ -20,28 +23,18 @@ const mostWaitingBytes = 1024 * 1024;
 
 /** The state machine on the main thread, as the Raft thread sees it. The calls become messages, in their order. */
 export class RemoteMachine implements StateMachine {
-  readonly #channel: ThreadChannel<FromRaft, ToRaft>;
-  readonly #lender: SnapshotLender;
-  readonly #borrower: SnapshotBorrower;
+  readonly #channel: Channel;
+  readonly #main: Remote<MachineService>;
   readonly #handedOut: (bytes: number) => void;
-  readonly #snapshots = new Map<number, RemoteSnapshot>();
-  readonly #restores = new Map<number, (error: string | undefined) => void>();
-  #lastRequest = 0;
   /** Committed entries that are not on their way to the main thread yet. */
   #waiting: Applied[] = [];
   #waitingBytes = 0;
   #awaitedIndex = 0;
 
   /** @param handedOut called with the size of entries that were sent to the main thread */
-  constructor(
-    channel: ThreadChannel<FromRaft, ToRaft>,
-    lender: SnapshotLender,
-    borrower: SnapshotBorrower,
-    handedOut: (bytes: number) => void,
-  ) {
+  constructor(channel: Channel, handedOut: (bytes: number) => void) {
     this.#channel = channel;
-    this.#lender = lender;
-    this.#borrower = borrower;
+    this.#main = channel.remote(services.machine);
     this.#handedOut = handedOut;
   }
 
@@ -56,7 +49,7 @@ export class RemoteMachine implements StateMachine {
     }
     if (this.#waiting.length === 0) return;
     if (isAwaited || this.#waitingBytes >= mostWaitingBytes) this.#sendWaiting();
-    else this.#channel.postLater(this.#addWaiting, mostWaitingMs);
+    else this.#main.tellLater('apply', this.#takeWaiting, mostWaitingMs);
   }
 
   /** A client waits until the machine has this entry, so the entries up to it do not wait for others. */
@@ -65,66 +58,36 @@ export class RemoteMachine implements StateMachine {
   }
 
   #sendWaiting(): void {
-    this.#addWaiting();
-    this.#channel.flush();
+    const entries = this.#takeWaiting();
+    if (entries !== undefined) this.#main.tellNow('apply', entries);
   }
 
-  readonly #addWaiting = (): void => {
-    if (this.#waiting.length === 0) return;
-    const batch = batchApplied(this.#waiting);
+  readonly #takeWaiting = (): Parcel<PackedEntries> | undefined => {
+    if (this.#waiting.length === 0) return undefined;
+    const entries = packEntries(this.#waiting);
     this.#waiting = [];
     this.#waitingBytes = 0;
-    this.#handedOut(batch.data.byteLength);
-    this.#channel.add(batch, [batch.data]);
+    this.#handedOut(entries.sizeBytes);
+    return entries;
   };
 
   transition(transition: Transition): void {
-    this.#channel.post({ type: 'transition', transition });
+    this.#main.tell('transition', transition);
   }
 
   /** Wait for `ready` of the result before you use its size and its chunks. */
   takeSnapshot(): RemoteSnapshot {
-    const request = ++this.#lastRequest;
-    const snapshot = new RemoteSnapshot();
-    this.#snapshots.set(request, snapshot);
-    this.#channel.post({ type: 'takeSnapshot', request });
-    return snapshot;
+    const taken = this.#main.call('takeSnapshot');
+    return new RemoteSnapshot(taken.then((lent) => borrowSnapshot(this.#channel, lent)));
   }
 
   restore({ meta, data }: Snapshot): Promise<void> {
-    const request = ++this.#lastRequest;
-    const { sizeBytes, changesSince } = data;
-    const knowsChanges = changesSince !== undefined;
+    const { changesSince, sizeBytes } = data;
     // The caller releases the data when this resolves.
     const lent = { sizeBytes, chunks: () => data.chunks(), changesSince, release: () => {} };
-    const snapshot = this.#lender.lend(lent);
-    const file = this.#lender.lendFile(data);
-    this.#channel.post({ type: 'restore', request, meta, snapshot, sizeBytes, knowsChanges, file });
-    return new Promise((resolve, reject) => {
-      this.#restores.set(request, (error) => {
-        this.#lender.receive({ type: 'snapshotRelease', snapshot });
-        if (error === undefined) resolve();
-        else reject(new Error(error));
-      });
-    });
-  }
-
-  /** The machine has taken a snapshot. */
-  snapshotReady(message: Extract<ToRaft, { type: 'snapshotReady' }>): void {
-    const { request, snapshot, sizeBytes, knowsChanges, places } = message;
-    const data = this.#borrower.borrow(snapshot, sizeBytes, knowsChanges);
-    const filed = (filedChanges: FiledChanges): void => {
-      const changes = this.#lender.lendChanges(filedChanges);
-      this.#channel.post({ type: 'filed', snapshot, changes });
-    };
-    this.#snapshots.get(request)?.become({ ...data, places, filed });
-    this.#snapshots.delete(request);
-  }
-
-  /** The machine has restored a snapshot, or failed. */
-  restored({ request, error }: Extract<ToRaft, { type: 'restored' }>): void {
-    this.#restores.get(request)?.(error);
-    this.#restores.delete(request);
+    const held = data.holdFile?.();
+    const file = held && lendData(this.#channel, held);
+    return this.#main.call('restore', meta, lendSnapshot(this.#channel, lent), file);
   }
 }
 
@@ -132,17 +95,11 @@ export class RemoteMachine implements StateMachine {
 export class RemoteSnapshot implements SnapshotData {
   readonly ready: Promise<void>;
   #data: SnapshotData | undefined;
-  #isReady: () => void = () => {};
 
-  constructor() {
-    this.ready = new Promise((resolve) => {
-      this.#isReady = resolve;
+  constructor(taken: Promise<SnapshotData>) {
+    this.ready = taken.then((data) => {
+      this.#data = data;
     });
-  }
-
-  become(data: SnapshotData): void {
-    this.#data = data;
-    this.#isReady();
   }
 
   get sizeBytes(): number {

@@ -1,25 +1,22 @@
 import type { Logger } from '../../base/logger.ts';
-import type { ThreadChannel } from './thread-channel.ts';
-import type { FromRaft, LogLevel, ToRaft } from './thread-messages.ts';
+import type { Remote } from '../../threads/remote.ts';
 
 type Fields = Record<string, unknown>;
+
+type MainLogger = Remote<Omit<Logger, 'child'>>;
 
 /** From the most to the fewest lines. No line has the level `trace`. */
 const levels: readonly string[] = ['trace', 'debug', 'info', 'warn', 'error'];
 
 /** Sends the log lines of the Raft thread to the main thread, which writes them. */
 export class ThreadLogger implements Logger {
-  readonly #channel: ThreadChannel<FromRaft, ToRaft>;
+  readonly #main: MainLogger;
   readonly #fields: Fields;
   /** Lines below this level are dropped here. The loggers that `child` has made share it. */
   readonly #lowest: { index: number };
 
-  constructor(
-    channel: ThreadChannel<FromRaft, ToRaft>,
-    fields: Fields = {},
-    lowest = { index: 0 },
-  ) {
-    this.#channel = channel;
+  constructor(main: MainLogger, fields: Fields = {}, lowest = { index: 0 }) {
+    this.#main = main;
     this.#fields = fields;
     this.#lowest = lowest;
   }
@@ -45,11 +42,11 @@ export class ThreadLogger implements Logger {
   }
 
   child(fields: Fields): Logger {
-    return new ThreadLogger(this.#channel, { ...this.#fields, ...fields }, this.#lowest);
+    return new ThreadLogger(this.#main, { ...this.#fields, ...fields }, this.#lowest);
   }
 
-  #log(level: LogLevel, fields: Fields, message: string): void {
+  #log(level: Exclude<keyof Logger, 'child'>, fields: Fields, message: string): void {
     if (levels.indexOf(level) < this.#lowest.index) return;
-    this.#channel.post({ type: 'log', level, fields: { ...this.#fields, ...fields }, message });
+    this.#main.tell(level, { ...this.#fields, ...fields }, message);
   }
 }

@@ -3,6 +3,7 @@ import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { ArchivePlace } from '../../archive/place.ts';
 import type { ArchiveWriterDependencies } from '../../archive/writer-dependencies.ts';
 import type { Instant } from '../../base/ids.ts';
+import { service } from '../../threads/remote.ts';
 
 /** What the archive thread is started with. */
 export interface ArchiveThreadData {
@@ -24,20 +25,14 @@ export type Questions = Pick<
   'newestEntry' | 'membersKnowFormat' | 'digestDatabases'
 >;
 
-/** From the archive thread. */
-export type FromArchiveThread =
-  | { readonly type: 'progress'; readonly progress: ArchiveProgress }
-  | {
-      readonly type: 'timeline';
-      readonly timeline: number;
-      readonly because: string;
-      readonly isAlarming: boolean;
-    }
-  | { readonly type: 'question'; readonly number: number; readonly question: keyof Questions }
-  | { readonly type: 'stopped' };
+/** The main thread, for the archive thread. */
+interface MainThreadService extends Questions {
+  progress(progress: ArchiveProgress): void;
+  timeline(timeline: number, because: string, isAlarming: boolean): void;
+}
 
-/** To the archive thread. */
-export type ToArchiveThread =
-  | { readonly type: 'answer'; readonly number: number; readonly answer: unknown }
-  | { readonly type: 'noAnswer'; readonly number: number; readonly reason: string }
-  | { readonly type: 'stop' };
+/** The addresses of the services of both threads. */
+export const services = {
+  mainThread: service<MainThreadService>('mainThread'),
+  archive: service<{ stop(): Promise<void> }>('archive'),
+};

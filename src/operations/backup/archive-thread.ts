@@ -2,13 +2,9 @@ import { Worker } from 'node:worker_threads';
 import type { ArchiveProgress } from '../../archive/archive-writer.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import { Channel } from '../../threads/channel.ts';
 import type { ArchiveStatus } from '../observe/status.ts';
-import type {
-  ArchiveThreadData,
-  FromArchiveThread,
-  Questions,
-  ToArchiveThread,
-} from './archive-messages.ts';
+import { type ArchiveThreadData, type Questions, services } from './archive-messages.ts';
 
 /** The compiled file runs the compiled thread, the source runs the source. */
 const ENTRY = new URL(
@@ -28,6 +24,7 @@ export class ArchiveThread {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #worker: Worker;
+  readonly #channel: Channel;
   readonly #startedAt: number;
   #progress: ArchiveProgress = {
     writer: undefined,
@@ -37,8 +34,6 @@ export class ArchiveThread {
   };
   #warned = false;
   #timer: Timer | undefined;
-  #ended: () => void = () => {};
-  #isOver = false;
 
   constructor(data: ArchiveThreadData, questions: Questions, clock: Clock, logger: Logger) {
     this.#data = data;
@@ -50,22 +45,22 @@ export class ArchiveThread {
       workerData: data,
       transferList: [data.log],
     });
-    this.#worker.on('message', (message: FromArchiveThread) => {
-      if (message.type === 'progress') this.#progress = message.progress;
-      else if (message.type === 'stopped') this.#end();
-      else if (message.type === 'question')
-        void this.#answer(message.number, questions[message.question]);
-      else {
-        const { because, isAlarming, timeline } = message;
+    this.#channel = new Channel(this.#worker, clock);
+    this.#channel.serve(services.mainThread, {
+      ...questions,
+      progress: (progress) => {
+        this.#progress = progress;
+      },
+      timeline(timeline, because, isAlarming) {
         const fields = { to: data.place.to, timeline, because };
         logger[isAlarming ? 'warn' : 'info'](fields, 'the archive begins a new timeline');
-      }
+      },
     });
     this.#worker.on('error', (error) => {
       logger.error({ err: error }, 'the archive is not written any more: start the server again');
       this.#progress = { ...this.#progress, problem: error.message };
     });
-    this.#worker.on('exit', () => this.#end());
+    this.#worker.on('exit', () => this.#channel.close(new Error('the archive thread has ended')));
     this.#watch();
   }
 
@@ -80,29 +75,14 @@ export class ArchiveThread {
   /** Brings the rest of the log into the archive, if that is possible soon, and ends the thread. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    let limit: Timer | undefined;
-    if (!this.#isOver) {
-      await new Promise<void>((resolve) => {
-        this.#ended = resolve;
-        this.#worker.postMessage({ type: 'stop' } satisfies ToArchiveThread);
-        limit = this.#clock.after(stopMs, resolve);
-      });
-      limit?.cancel();
-    }
+    const limit = this.#clock.after(stopMs, () => void this.#worker.terminate());
+    // The call also fails when the thread has ended.
+    await this.#channel
+      .remote(services.archive)
+      .call('stop')
+      .catch(() => {});
+    limit.cancel();
     await this.#worker.terminate();
-  }
-
-  async #answer(number: number, ask: () => Promise<unknown>): Promise<void> {
-    const message: ToArchiveThread = await ask().then(
-      (answer) => ({ type: 'answer', number, answer }),
-      (error: Error) => ({ type: 'noAnswer', number, reason: error.message }),
-    );
-    if (!this.#isOver) this.#worker.postMessage(message);
-  }
-
-  #end(): void {
-    this.#isOver = true;
-    this.#ended();
   }
 
   #watch(): void {

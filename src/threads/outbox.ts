@@ -1,0 +1,74 @@
+import type { Clock, Timer } from '../base/clock.ts';
+import { Parcel } from './parcel.ts';
+
+/** Sends a batch to the other thread. The memory in `moves` moves there. */
+export type SendBatch<Message> = (batch: readonly Message[], moves: readonly ArrayBuffer[]) => void;
+
+/** A message between threads costs microseconds and wakes the other thread. So all messages of one turn travel as one batch. */
+export class Outbox<Message> {
+  readonly #send: SendBatch<Message>;
+  readonly #clock: Clock;
+  #batch: Message[] = [];
+  #moves: ArrayBuffer[] = [];
+  /** See `addLater`. */
+  #later: { readonly key: unknown; readonly make: () => Message | undefined } | undefined;
+  #timer: Timer | undefined;
+  #isScheduled = false;
+  readonly #flushInTurn = (): void => {
+    this.#isScheduled = false;
+    this.flush();
+  };
+
+  constructor(send: SendBatch<Message>, clock: Clock) {
+    this.#send = send;
+    this.#clock = clock;
+  }
+
+  /** The value for a message that is added next. If it is a parcel, its memory moves with the batch. */
+  unpack(value: unknown): unknown {
+    if (!(value instanceof Parcel)) return value;
+    this.#moves.push(...value.moves);
+    return value.value;
+  }
+
+  /** Adds a message to the batch, which leaves at the end of this turn. */
+  post(message: Message): void {
+    this.add(message);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#clock.nextTurn(this.#flushInTurn);
+  }
+
+  /** Adds a message to the batch, which the caller flushes. */
+  add(message: Message): void {
+    this.#makeLater();
+    this.#batch.push(message);
+  }
+
+  /** Calls `make` before another message is added, or after `withinMs`. Several calls with the same `key` until then count as one. */
+  addLater(key: unknown, make: () => Message | undefined, withinMs: number): void {
+    if (this.#later?.key !== key) this.#makeLater();
+    this.#later = { key, make };
+    if (this.#isScheduled || this.#timer !== undefined) return;
+    this.#timer = this.#clock.after(withinMs, () => this.flush());
+  }
+
+  /** Sends the batch now. */
+  flush(): void {
+    this.#makeLater();
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    if (this.#batch.length === 0) return;
+    const [batch, moves] = [this.#batch, this.#moves];
+    this.#batch = [];
+    this.#moves = [];
+    this.#send(batch, moves);
+  }
+
+  #makeLater(): void {
+    const later = this.#later;
+    this.#later = undefined;
+    const message = later?.make();
+    if (message !== undefined) this.#batch.push(message);
+  }
+}

@@ -1,0 +1,155 @@
+import t from 'tap';
+import { SqlStateMachine } from '../../src/replica/state-machine.ts';
+import { PageStore } from '../../src/vfs/page-store.ts';
+import { VirtualClock } from '../sim/virtual-clock.ts';
+import { FakeConsensus } from '../support/fake-consensus.ts';
+
+/** A leader whose Raft has a thread of its own, and the tickets of each batch that has left. A turn takes `turnMs`. */
+function bench(turnMs = 0) {
+  const clock = new VirtualClock();
+  clock.nextTurn = (run) => void clock.after(turnMs, run);
+  const store = new PageStore();
+  const machine = new SqlStateMachine({
+    clock,
+    store,
+    limits: { maxDatabases: 1000, maxSpeculativeTransactions: 100, maxSpeculativePages: 1000 },
+    onStopped: (reason) => t.fail(reason),
+  });
+  const consensus = new FakeConsensus();
+  consensus.machine = machine;
+  consensus.committing = false;
+  const batches: number[][] = [];
+  const load = { reads: 0 };
+  const tickets: number[] = [];
+  machine.proposeTo({
+    propose(term, command) {
+      const ticket = consensus.propose(term, command);
+      tickets.push(ticket);
+      return ticket;
+    },
+    batches: { send: () => batches.push(tickets.splice(0)), reads: () => load.reads },
+  });
+  consensus.lead();
+  let databases = 0;
+  /** One transaction. Without a name it has a database of its own, and so an entry of its own. */
+  const write = (name = `database ${++databases}`): void => {
+    const { database } = machine.open(name);
+    const slot = store.memory.take();
+    const page = store.memory.page(slot).fill(1);
+    new DataView(page.buffer, page.byteOffset).setUint32(28, 1);
+    machine.submit(database.publish(new Map([[1, slot]]), 1));
+  };
+  const turn = (): void => {
+    while (clock.runNext(clock.now()));
+  };
+  const writeInTurns = (count: number, name?: string): void => {
+    for (let left = count; left > 0; left--) {
+      write(name);
+      turn();
+    }
+  };
+  return { batches, clock, consensus, load, turn, write, writeInTurns };
+}
+
+t.test('all transactions of one turn are one batch', async (t) => {
+  const { batches, turn, write } = bench();
+  write();
+  write();
+  turn();
+  t.same(batches, [[1, 2]]);
+});
+
+t.test('behind another batch, a batch waits as long as each turn brings more', async (t) => {
+  const { batches, clock, write } = bench();
+  const oneTurn = (): boolean => clock.runNext(clock.now());
+  write();
+  write();
+  oneTurn();
+  t.same(batches, [[1, 2]], 'the first batch does not wait');
+  write();
+  for (let i = 0; i < 3; i++) {
+    write();
+    oneTurn();
+  }
+  t.same(batches, [[1, 2]]);
+  oneTurn();
+  t.same(batches, [
+    [1, 2],
+    [3, 4, 5, 6],
+  ]);
+});
+
+t.test('a batch gathers for at most a millisecond', async (t) => {
+  const { batches, clock, write } = bench(0.25);
+  write();
+  clock.runNext(clock.now() + 1);
+  write();
+  let turns = 0;
+  for (; batches.length === 1 && turns < 100; turns++) {
+    write();
+    clock.runNext(clock.now() + 1);
+  }
+  t.equal(turns, 4);
+});
+
+t.test('with two batches on their way the next one waits for a commit', async (t) => {
+  const { batches, consensus, turn, writeInTurns } = bench();
+  writeInTurns(5);
+  t.same(batches, [[1], [2]]);
+  consensus.commit(1);
+  turn();
+  t.same(batches, [[1], [2], [3, 4, 5]]);
+});
+
+t.test('a busy main thread has one batch on its way', async (t) => {
+  const { batches, consensus, load, turn, writeInTurns } = bench();
+  writeInTurns(1);
+  load.reads += 10;
+  writeInTurns(3);
+  t.same(batches, [[1]]);
+  consensus.commit(1);
+  turn();
+  t.same(batches, [[1], [2, 3, 4]]);
+});
+
+t.test('transactions of one database that wait for a batch become one entry', async (t) => {
+  const { batches, consensus, turn, writeInTurns } = bench();
+  writeInTurns(7, 'app');
+  t.same(batches, [[1], [2]]);
+  consensus.commit(1);
+  turn();
+  t.same(batches, [[1], [2], [3]]);
+});
+
+t.test('the transactions of a single writer leave at once, until others write, too', async (t) => {
+  const { batches, consensus, turn, write, writeInTurns } = bench();
+  writeInTurns(1);
+  consensus.commit();
+  write();
+  t.same(batches, [[1], [2]]);
+  writeInTurns(1);
+  consensus.commit();
+  write();
+  t.same(batches, [[1], [2], [3]], 'the batch waits for the end of the turn');
+  turn();
+  t.same(batches, [[1], [2], [3], [4]]);
+});
+
+t.test('all transactions leave at once when a handover begins', async (t) => {
+  const { batches, consensus, writeInTurns } = bench();
+  writeInTurns(4);
+  consensus.become({ transferring: true });
+  t.same(batches, [[1], [2], [3, 4]]);
+});
+
+t.test('the batches of a lost leadership do not hold up those of the next one', async (t) => {
+  const { batches, consensus, turn, write, writeInTurns } = bench();
+  writeInTurns(1);
+  write();
+  consensus.loseLeadership();
+  turn();
+  t.same(batches, [[1]], 'the batch that was gathering is dropped');
+  consensus.lead();
+  writeInTurns(3);
+  t.same(batches, [[1], [2], [3]]);
+});
