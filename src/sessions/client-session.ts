@@ -1,11 +1,12 @@
 import { DqliteError, errorTable } from '../base/errors.ts';
-import { onlyReads } from '../base/sql-kinds.ts';
+import { firstKeyword, onlyReads } from '../base/sql-kinds.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
 import type { Parameters } from '../protocol/parameters.ts';
 import type { Opening } from './idle-sessions.ts';
 import {
   hasLostDatabase,
+  isConflict,
   isInDoubt,
   isRefusal,
   isRollbackByServer,
@@ -52,9 +53,13 @@ export class ClientSession {
   #halted: Error | undefined;
   /** The open transaction has begun as READONLY. */
   #onlyReads = false;
+  /** If the next statement is a BEGIN, it takes the write lock. */
+  #beginsExclusive = false;
   #closed = false;
   /** How many statements may have committed something. See `runSteps`. */
   commits = 0;
+  /** How many statements have failed because their transaction has lost against another one. */
+  conflicts = 0;
   /** How new the data must be that this server answers with while it follows. */
   #accepted = newest;
   /** An entry of the log. A server that has applied it shows everything that the client has written. */
@@ -103,7 +108,9 @@ export class ClientSession {
     this.#checkLength(given);
     const { inTransaction } = this;
     const isReadOnly = beginsReadOnly(given);
-    const sql = isReadOnly ? 'BEGIN' : given;
+    const isExclusive = this.#beginsExclusive && firstKeyword(given) === 'BEGIN';
+    this.#beginsExclusive = false;
+    const sql = isReadOnly ? 'BEGIN' : isExclusive ? 'BEGIN EXCLUSIVE' : given;
     if (!inTransaction) this.#onlyReads = isReadOnly;
     else if (this.#onlyReads && !onlyReads(sql)) await this.#refuseWrite(sql);
     const commits = mayCommit(sql, inTransaction);
@@ -115,6 +122,7 @@ export class ClientSession {
       return ran;
     } catch (error) {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
+      if (isConflict(error)) this.conflicts++;
       throw error;
     }
   }
@@ -126,8 +134,13 @@ export class ClientSession {
     return this.#ask(sql, { ask, reader: undefined, commits: false });
   }
 
-  /** Goes back to an earlier `portableState` after a loss: the statements since then run again. See `runSteps`. Also begins with the state of a baton. */
-  startAgain(state: SessionState): void {
+  /**
+   * Goes back to an earlier `portableState`: the statements since then run again. See `runSteps`. Also begins with the state of a baton.
+   * @param withLock the transaction that begins next takes the write lock, so that it cannot lose
+   */
+  startAgain(state: SessionState, withLock = false): void {
+    this.#giveBack();
+    this.#beginsExclusive = withLock;
     this.#lost = undefined;
     this.#state = state;
   }

@@ -2,6 +2,8 @@ import { ClientError } from '../../packages/client/src/errors.ts';
 import { DqliteError, errorTable } from '../base/errors.ts';
 import { SessionEnded } from './wire-session.ts';
 
+const busySnapshot = 517;
+
 /** The open transaction is gone, and nothing of it was committed; or the temporary tables are gone. The leader has changed. */
 export class TransactionLost extends Error {
   override readonly name = 'TransactionLost';
@@ -42,6 +44,11 @@ export function isInDoubt(error: unknown): boolean {
 /** The server itself has rolled back the transaction, for example because it was idle for too long. */
 export function isRollbackByServer(error: unknown): boolean {
   return error instanceof DqliteError && error.wire === errorTable.notRepeated.wire;
+}
+
+/** The transaction has lost against another one (SQLITE_BUSY_SNAPSHOT). Nothing of it is committed. */
+export function isConflict(error: unknown): boolean {
+  return error instanceof DqliteError && error.wire === busySnapshot;
 }
 
 /** The error says that nothing has happened, and that the same request may succeed later. */

@@ -120,7 +120,7 @@ t.test('when the leader changes or followers are slow', async (t) => {
   t.teardown(() => writer.close());
   let write: Promise<unknown> | undefined;
   proxy.arm({
-    atText: 'BEGIN IMMEDIATE',
+    atText: 'BEGIN EXCLUSIVE',
     action: async () => {
       const { lastIndex } = await cluster.status(leader);
       signal('SIGSTOP');

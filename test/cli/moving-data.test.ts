@@ -190,7 +190,7 @@ const moves: Record<string, (round: number) => Promise<Move>> = {
       before: `${original},none`,
       between: `${original},${original}`,
       after: () => `none,${original}`,
-      moments: ['BEGIN IMMEDIATE', 'delete_database', 'COMMIT', 'COMMIT'],
+      moments: ['BEGIN EXCLUSIVE', 'delete_database', 'COMMIT', 'COMMIT'],
     };
   },
   async 'restore to a file'() {

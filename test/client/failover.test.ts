@@ -38,6 +38,28 @@ t.test(
   },
 );
 
+t.test('a transaction that loses runs again, and takes the lock after two losses', async (t) => {
+  const [server, database] = await scripted(t);
+  const losesAt = ['COMMIT', 'INSERT'];
+  const result = await database.transaction(
+    async (tx) => {
+      const sql = losesAt.shift();
+      if (sql !== undefined) server.fail(sql, 517);
+      await tx.exec('INSERT');
+      return sql ?? 'third';
+    },
+    { mode: 'concurrent' },
+  );
+  t.equal(result, 'third');
+  t.strictSame(
+    server.asked.filter((sql) => sql.startsWith('BEGIN')),
+    ['BEGIN CONCURRENT', 'BEGIN CONCURRENT', 'BEGIN EXCLUSIVE'],
+  );
+  server.fail('COMMIT', 517);
+  const once = database.transaction((tx) => tx.exec('INSERT'), { repeat: false });
+  await t.rejects(once, { code: 'busy', wire: 517, retryable: true });
+});
+
 t.test('a transaction runs again unless its COMMIT may have been executed', async (t) => {
   const [server, database] = await scripted(t);
   const outcomes: Record<string, string> = {};

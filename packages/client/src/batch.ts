@@ -9,6 +9,7 @@ import type { Sql } from './sql.ts';
 
 /**
  * One text that runs all statements in a transaction. The server stops at the first error, and never reaches the COMMIT.
+ * The transaction takes the write lock on every database: no round trip lies within it, so it could only lose by being concurrent.
  * @throws ClientError `misuse` when a text has several statements, or not the values that it needs: the next statement would get
  * the rest
  */
@@ -38,7 +39,7 @@ export function batchOf(
   // A statement may end with a comment, so the semicolon needs a line of its own.
   const commit = commitOf(write);
   return {
-    sql: ['BEGIN IMMEDIATE', ...texts, commit.sql].join('\n;'),
+    sql: ['BEGIN EXCLUSIVE', ...texts, commit.sql].join('\n;'),
     values: [...all, ...commit.values],
     effects,
   };

@@ -151,28 +151,33 @@ export class Database extends Queries {
 
   /**
    * Begins a transaction and calls `run`. Commits when `run` returns, and rolls back when it throws. When the leader is lost
-   * before it has got the COMMIT, nothing was executed, and `run` is called again. So `run` should do nothing outside of the
+   * before it has got the COMMIT, or the transaction loses against another one, nothing was executed, and `run` is called again. So `run` should do nothing outside of the
    * database that must happen only once.
    */
   async transaction<T>(
     run: (transaction: Transaction) => Promise<T>,
     options: TransactionOptions = {},
   ): Promise<T> {
-    const writes = options.mode !== 'deferred' && options.readOnly !== true;
-    const begin = writes ? 'BEGIN IMMEDIATE' : 'BEGIN';
+    const mode = modeOf(options);
     const { reading } = this;
     let hasRun = false;
     const runOnce = (transaction: Transaction): Promise<T> => {
       hasRun = true;
       return run(transaction);
     };
+    const mayRepeat = () => options.repeat !== false || !hasRun;
+    const repeatsAfter = (conflict: Error): boolean => {
+      if (mayRepeat()) this.#events.emit('repeat', conflict);
+      return mayRepeat();
+    };
     return this.#once(
       options,
       (loan, deadline, write) => {
-        const all = () => inTransaction(loan, runOnce, { begin, deadline, reading, write });
+        const settings = { deadline, mode, reading, repeatsAfter, write };
+        const all = () => inTransaction(loan, runOnce, settings);
         return options.readOnly === true ? withoutWrites(loan.connection, deadline, all) : all();
       },
-      { mayRepeat: () => options.repeat !== false || !hasRun, writes },
+      { mayRepeat, writes: mode !== 'deferred' },
     );
   }
 
@@ -382,6 +387,12 @@ export class Database extends Queries {
   #deadline({ signal, timeoutMs = this.#timeoutMs }: CallOptions): Deadline | undefined {
     return Deadline.of({ signal, timeoutMs });
   }
+}
+
+/** Programs without types may give any word as the mode. */
+function modeOf({ mode, readOnly }: TransactionOptions): NonNullable<TransactionOptions['mode']> {
+  if (readOnly === true) return 'deferred';
+  return mode === 'deferred' || mode === 'concurrent' || mode === 'exclusive' ? mode : 'immediate';
 }
 
 function runsOnAnyConnection(statements: readonly Effects[]): boolean {

@@ -67,7 +67,7 @@ export function libsqlClient(database: Database): LibsqlClient {
     migrate: (statements) =>
       database.session(async (session) => {
         await session.exec('PRAGMA foreign_keys = OFF');
-        await session.exec('BEGIN IMMEDIATE');
+        await session.exec('BEGIN EXCLUSIVE');
         const results = await executeAll(session, statements);
         await session.exec('COMMIT');
         return results;

@@ -68,11 +68,12 @@ export interface DatabaseEvents {
 /** The options of `Database.transaction`. */
 export interface TransactionOptions extends CallOptions {
   /**
-   * `immediate`, the default: the transaction gets the write lock of the database before it reads anything. `deferred`: for
-   * transactions that only read.
+   * `immediate`, the default: the transaction gets the write lock of the database before it reads anything, unless the
+   * database has the setting `transactions concurrent`. `exclusive`: even then. `concurrent`: the transaction takes no lock, and runs
+   * again if it loses against another one. `deferred`: for transactions that only read.
    */
-  readonly mode?: 'immediate' | 'deferred';
-  /** `false`: the function of the transaction is called only once. When the leader is lost, the transaction fails. Default: true. */
+  readonly mode?: 'immediate' | 'deferred' | 'concurrent' | 'exclusive';
+  /** `false`: the function of the transaction is called only once. When the leader is lost, or after a conflict, the transaction fails. Default: true. */
   readonly repeat?: boolean;
   /** The transaction takes no lock, and a statement that writes fails. Default: false. */
   readonly readOnly?: boolean;

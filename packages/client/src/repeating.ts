@@ -5,6 +5,8 @@ import { ClientError } from './errors.ts';
 /** The pause between two attempts. */
 const RETRY_PAUSE_MS = 50;
 
+const SQLITE_BUSY_SNAPSHOT = 517;
+
 /** Whether the server does not lead any more. */
 export function isLeaderGone(error: unknown): boolean {
   return error instanceof ClientError && ['notLeader', 'leadershipLost'].includes(error.code);
@@ -16,6 +18,11 @@ export function isLeaderGone(error: unknown): boolean {
  */
 export function isRepeatable(error: unknown): boolean {
   return error instanceof ClientError && error.retryable && error.code !== 'busy';
+}
+
+/** Whether a transaction has lost against another one. Nothing of it is committed. */
+export function isConflict(error: unknown): error is ClientError {
+  return error instanceof ClientError && error.wire === SQLITE_BUSY_SNAPSHOT;
 }
 
 /**

@@ -1,21 +1,33 @@
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
-import { InterruptedError, SqlError } from './errors.ts';
+import { type ClientError, InterruptedError, SqlError } from './errors.ts';
 import { commitOf, isInDoubt, type WriteId } from './outcomes.ts';
-import { notExecuted } from './repeating.ts';
+import { isConflict, notExecuted } from './repeating.ts';
 import type { Loan } from './sharing.ts';
 import { Transaction } from './transaction.ts';
 import { rollBack } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
 
+/** The statement that begins a transaction of each mode. */
+const beginOf = {
+  deferred: 'BEGIN',
+  immediate: 'BEGIN IMMEDIATE',
+  exclusive: 'BEGIN EXCLUSIVE',
+  concurrent: 'BEGIN CONCURRENT',
+} as const;
+
+/** A transaction that has lost so often takes the write lock. */
+const CONFLICTS_BEFORE_LOCK = 2;
+
 /** How `inTransaction` runs a transaction. */
 export interface TransactionSettings {
-  /** The statement that begins it. */
-  readonly begin: 'BEGIN' | 'BEGIN IMMEDIATE';
+  readonly mode: keyof typeof beginOf;
   readonly reading: Reading;
   readonly deadline: Deadline | undefined;
   /** Undefined: the servers do not remember the outcome. */
   readonly write: WriteId | undefined;
+  /** Asked when the transaction has lost against another one: whether it runs again. */
+  readonly repeatsAfter: (conflict: ClientError) => boolean;
 }
 
 /**
@@ -26,17 +38,37 @@ export type Outcome<T> =
   { readonly result: T; readonly inDoubt?: unknown } | { readonly thrown: unknown };
 
 /**
- * Begins a transaction and calls `run`. Commits when `run` returns, and rolls back when it throws.
+ * Begins a transaction and calls `run`. Commits when `run` returns, and rolls back when it throws. A transaction that loses against
+ * another one runs again, in the end with the write lock.
  * @throws ClientError `notLeader` when the leader was lost before it got the COMMIT: nothing was executed, so the transaction
  * may run again
  */
 export async function inTransaction<T>(
   loan: Loan,
   run: (transaction: Transaction) => Promise<T>,
-  { begin, deadline, reading, write }: TransactionSettings,
+  settings: TransactionSettings,
 ): Promise<Outcome<T>> {
+  for (let conflicts = 0; ; conflicts++) {
+    const isLast = conflicts === CONFLICTS_BEFORE_LOCK;
+    const ended = await attempt(loan, run, isLast ? { ...settings, mode: 'exclusive' } : settings);
+    if (!('conflict' in ended)) return ended;
+    if (isLast || !settings.repeatsAfter(ended.conflict)) return { thrown: ended.thrown };
+  }
+}
+
+/** The transaction has lost, and is rolled back. `thrown` is the error for the caller, which may have wrapped the conflict. */
+interface Loss {
+  readonly conflict: ClientError;
+  readonly thrown: unknown;
+}
+
+async function attempt<T>(
+  loan: Loan,
+  run: (transaction: Transaction) => Promise<T>,
+  { deadline, mode, reading, write }: TransactionSettings,
+): Promise<Outcome<T> | Loss> {
   const { connection } = loan;
-  await connection.exec(begin, [], deadline).catch((error: unknown) => {
+  await begin(connection, mode, deadline).catch((error: unknown) => {
     // BEGIN may have run although the call has reached its deadline.
     if (error instanceof InterruptedError) connection.close();
     throw notExecuted(error);
@@ -50,12 +82,37 @@ export async function inTransaction<T>(
     const lost = transaction.lostServerIn(error);
     if (lost !== undefined) throw lost;
     await rollBack(connection);
-    return { thrown: error };
+    const conflict = transaction.failureIn(error);
+    return isConflict(conflict) ? { conflict, thrown: error } : { thrown: error };
   } finally {
     transaction.end();
   }
   const commit = commitOf(write);
-  return orInDoubt(connection, result, connection.exec(commit.sql, commit.values, deadline));
+  try {
+    return await orInDoubt(
+      connection,
+      result,
+      connection.exec(commit.sql, commit.values, deadline),
+    );
+  } catch (error) {
+    if (isConflict(error)) return { conflict: error, thrown: error };
+    throw error;
+  }
+}
+
+async function begin(
+  connection: DatabaseConnection,
+  mode: TransactionSettings['mode'],
+  deadline: Deadline | undefined,
+): Promise<void> {
+  try {
+    await connection.exec(beginOf[mode], [], deadline);
+  } catch (error) {
+    // C servers and earlier releases have no concurrent transactions. One with the lock has the same results.
+    const isUnknown = error instanceof SqlError && error.message.includes('near "CONCURRENT"');
+    if (!isUnknown) throw error;
+    await connection.exec(beginOf.immediate, [], deadline);
+  }
 }
 
 /** Calls `run` while SQLite refuses every write of the connection. */
@@ -95,7 +152,7 @@ export async function orInDoubt<T>(
     return { result };
   } catch (error) {
     // The transaction may still be open.
-    if (error instanceof SqlError) await rollBack(connection);
+    if (error instanceof SqlError || isConflict(error)) await rollBack(connection);
     else connection.close();
     if (!isInDoubt(error)) throw error;
     return { result, inDoubt: error };

@@ -4,7 +4,7 @@ import { ClientError } from './errors.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
 import { type Call, Queries } from './queries.ts';
-import { notExecuted } from './repeating.ts';
+import { isConflict, notExecuted } from './repeating.ts';
 import type { Loan } from './sharing.ts';
 import { isStillOpen } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
@@ -46,7 +46,12 @@ export class Transaction extends Queries {
         () => true,
         () => false,
       );
-      if (isOpen) await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
+      if (isOpen) {
+        await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`).catch((failure: unknown) => {
+          // A conflict takes the savepoints with it.
+          if (![...this.#failures].some(isConflict)) throw failure;
+        });
+      }
       throw error;
     }
   }
@@ -56,9 +61,17 @@ export class Transaction extends Queries {
    * @internal
    */
   lostServerIn(error: unknown): ClientError | undefined {
-    const cause = error instanceof Error ? error.cause : undefined;
-    const failure = notExecuted([error, cause].find((one) => this.#failures.has(one)));
+    const failure = notExecuted(this.failureIn(error));
     return failure instanceof ClientError && failure.code === 'notLeader' ? failure : undefined;
+  }
+
+  /**
+   * The error of a statement, if `error` is one or has one as its cause.
+   * @internal
+   */
+  failureIn(error: unknown): unknown {
+    const cause = error instanceof Error ? error.cause : undefined;
+    return [error, cause].find((one) => this.#failures.has(one));
   }
 
   /** @internal */

@@ -138,8 +138,12 @@ export class DqliteConnection implements DatabaseConnection {
   async #end(ending: Ending): Promise<void> {
     const open = this.#open;
     this.#open = undefined;
-    if (open === undefined)
-      await this.#session?.run(ending === 'commit' ? 'COMMIT' : 'ROLLBACK', []);
+    if (open === undefined) {
+      await this.#session?.run(ending === 'commit' ? 'COMMIT' : 'ROLLBACK', []).catch((error) => {
+        // Kysely also rolls back after a COMMIT that has lost, and would tell this error in place of the conflict.
+        if (ending === 'commit' || !/no transaction is active/.test(error.message)) throw error;
+      });
+    }
     open?.end(ending);
     await open?.ended;
   }

@@ -22,7 +22,7 @@ import {
 } from './table.ts';
 
 /** How a load begins, ends and is undone: as a transaction, or inside of one that is open. */
-const ownTransaction = { begin: 'BEGIN IMMEDIATE', commit: 'COMMIT', undo: 'ROLLBACK' };
+const ownTransaction = { begin: 'BEGIN EXCLUSIVE', commit: 'COMMIT', undo: 'ROLLBACK' };
 const savepoint = {
   begin: 'SAVEPOINT dqlited_import',
   commit: 'RELEASE dqlited_import',
