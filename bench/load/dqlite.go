@@ -35,7 +35,12 @@ func connectorTo(addresses []string) (driver.Connector, error) {
 	if err != nil {
 		return nil, err
 	}
-	return driver.OpenConnector(database)
+	connector, err := driver.OpenConnector(database)
+	// With the variable LOAD_IDLE_CONNECTIONS the statements go through database/sql.
+	if idle := os.Getenv("LOAD_IDLE_CONNECTIONS"); idle != "" && err == nil {
+		return poolOver(connector, idle)
+	}
+	return connector, err
 }
 
 // With the variable LOAD_CERTIFICATES the driver speaks TLS. It names a directory with tls.crt, tls.key and ca.crt.
