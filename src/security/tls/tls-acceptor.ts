@@ -120,6 +120,9 @@ export function shakeHands(
   secure.once('secure', () => {
     clearTimeout(timer);
     secure.off('error', failed);
+    // From now on Node reports errors of TLS, such as a damaged record, only in this event, unless it has made the server itself.
+    // The connection would stay open, and all further bytes would gather in memory.
+    secure.once('_tlsError', (error: Error) => secure.destroy(error));
     secured();
   });
   return secure;
