@@ -12,7 +12,7 @@ import type { Subscriptions } from '../live/subscriptions.ts';
 import { loadNativeAddon } from '../native/addon.ts';
 import { serveControl } from '../operations/observe/control.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
-import { clientReading } from '../runtime/sockets/batch-reads.ts';
+import { clientReading } from '../runtime/sockets/client-reading.ts';
 import type { Invitations } from '../security/certificates/invitations.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { busyPollLimitMs } from './daemon-options.ts';

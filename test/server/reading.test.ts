@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { loadNativeAddon } from '../../src/native/addon.ts';
-import { clientReading } from '../../src/runtime/sockets/batch-reads.ts';
+import { clientReading } from '../../src/runtime/sockets/client-reading.ts';
 import { SocketWriter } from '../../src/runtime/sockets/direct-writes.ts';
 import type { StartReading } from '../../src/runtime/sockets/reading.ts';
 import { noise, pair, until } from './socket-pair.ts';

@@ -1,31 +1,90 @@
 import { once } from 'node:events';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
 import { connect, type TLSSocket } from 'node:tls';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { readTls, TlsWriter } from '../../src/runtime/sockets/tls-connection.ts';
+import { loadNativeAddon } from '../../src/native/addon.ts';
+import { clientReading } from '../../src/runtime/sockets/client-reading.ts';
+import type { StartReading } from '../../src/runtime/sockets/reading.ts';
+import { TlsWriter } from '../../src/runtime/sockets/tls-writes.ts';
 import { TlsAcceptor } from '../../src/security/tls/tls-acceptor.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { noise, pair, until } from './socket-pair.ts';
 
+t.setTimeout(300_000);
+
 const authority = await TestAuthority.create(await temporaryDirectory(t));
 const { texts } = await authority.issue('server', true);
 const acceptor = new TlsAcceptor(texts);
+const { addon, reason } = loadNativeAddon();
 
-/** Both ends of a TLS connection whose handshake is over. */
-async function tlsPair(t: Test): Promise<{ client: TLSSocket; accepted: TLSSocket }> {
-  const { accepted, client: socket } = await pair(t);
-  const client = connect({ socket, ca: texts.ca, cert: texts.cert, key: texts.key });
+/** The network behind a client. It passes encrypted bytes on, or holds them for the test to send as it likes. */
+class Network extends Duplex {
+  readonly socket: Socket;
+  #held: Buffer[] | undefined;
+
+  constructor(socket: Socket) {
+    super();
+    this.socket = socket;
+    socket.on('data', (bytes) => this.push(bytes) || socket.pause());
+    socket.on('end', () => this.push(null));
+    socket.on('error', () => {});
+  }
+
+  /** The encrypted bytes of what the client writes in `act`. They are not sent. */
+  async capture(act: (done: () => void) => void): Promise<Buffer> {
+    const held: Buffer[] = [];
+    this.#held = held;
+    await new Promise<void>((resolve) => act(resolve));
+    return Buffer.concat(held);
+  }
+
+  override _read(): void {
+    this.socket.resume();
+  }
+
+  override _write(bytes: Buffer, _: unknown, done: () => void): void {
+    if (this.#held === undefined) this.socket.write(bytes);
+    else this.#held.push(Buffer.from(bytes));
+    done();
+  }
+}
+
+/** Both ends of a TLS connection whose handshake is over, and the sockets below them. The client has sent "first ". */
+async function tlsPair(t: Test) {
+  const { accepted: below, client: socket } = await pair(t);
+  const network = new Network(socket.setNoDelay());
+  const client = connect({ socket: network, ca: texts.ca, cert: texts.cert, key: texts.key });
+  client.on('error', () => {});
   // Bytes that arrive together with the end of the handshake must not be lost.
   client.write('first ');
-  const secured = await new Promise<TLSSocket>((resolve, reject) => {
-    acceptor.accept(accepted, (secure) => resolve(secure), reject);
+  const accepted = await new Promise<TLSSocket>((resolve, reject) => {
+    acceptor.accept(below, (secure) => resolve(secure), reject);
   });
   t.teardown(() => {
     client.destroy();
-    secured.destroy();
+    accepted.destroy();
   });
-  return { client, accepted: secured };
+  const recordOf = (text: string) => network.capture((done) => client.write(text, done));
+  return { client, network, accepted, below, recordOf };
+}
+
+/** A connection that is read. `received` returns the bytes behind "first " as a text. */
+async function readPair(t: Test, startReading: StartReading, onReceived = (_all: string) => {}) {
+  const ends = await tlsPair(t);
+  let text = '';
+  const received = () => text.slice('first '.length);
+  const reading = startReading(ends.accepted, (bytes) => {
+    text += bytes.toString('latin1');
+    if (received() !== '') onReceived(received());
+  });
+  const errors: Error[] = [];
+  ends.accepted.on('error', (error) => errors.push(error));
+  const closed = new Promise((resolve) => ends.accepted.once('close', resolve));
+  await until(() => text === 'first ');
+  return { ...ends, reading, received, errors, closed };
 }
 
 function writerFor(socket: TLSSocket, drained = () => {}): TlsWriter {
@@ -34,29 +93,212 @@ function writerFor(socket: TLSSocket, drained = () => {}): TlsWriter {
   return writer;
 }
 
-t.test('all bytes arrive in order, with pauses at random', async (t) => {
-  const { accepted, client } = await tlsPair(t);
-  const random = seededRandom(5);
-  const pieces: Buffer[] = [];
-  let length = 0;
-  let isPaused = false;
-  const reading = readTls(accepted, (bytes) => {
-    if (isPaused) t.fail('a paused connection is not read');
-    pieces.push(bytes);
-    length += bytes.length;
-    if (random.int(0, 3) > 0) return;
-    reading.pause();
-    isPaused = true;
-    setImmediate(() => {
-      isPaused = false;
-      reading.resume();
-    });
+/** Repeats `look` without a turn of the event loop, until it returns true. */
+function spinUntil(look: () => boolean): void {
+  for (const end = performance.now() + 30_000; !look() && performance.now() < end; );
+}
+
+t.test('reading through Node', (t) => suite(t, clientReading(undefined)));
+t.test('reading with the addon', { skip: addon === undefined && reason }, async (t) => {
+  const startReading = clientReading(addon);
+  await suite(t, startReading);
+
+  await t.test('records that arrive together are received together', async (t) => {
+    const calls: string[] = [];
+    const { network, recordOf } = await readPair(t, startReading, (all) => calls.push(all));
+    network.socket.write(Buffer.concat([await recordOf('header'), await recordOf('body')]));
+    await until(() => calls.length > 0);
+    t.strictSame(calls, ['headerbody']);
   });
-  const sent = noise(1_000_000);
-  for (let at = 0; at < sent.length; at += 9973) client.write(sent.subarray(at, at + 9973));
-  await until(() => length === sent.length + 6);
-  t.ok(Buffer.concat(pieces).equals(Buffer.concat([Buffer.from('first '), sent])));
+
+  await t.test('`readNow` decrypts what has arrived, and notices close_notify', async (t) => {
+    const { client, network, reading, received, recordOf } = await readPair(t, startReading);
+    network.socket.write(await recordOf('now'));
+    let now = '';
+    spinUntil(() => {
+      now += reading.readNow()?.toString();
+      return now !== '';
+    });
+    t.equal(now, 'now');
+    network.socket.write(await recordOf('later'));
+    await until(() => received() !== '');
+    t.equal(received(), 'later');
+
+    network.socket.write(await network.capture((done) => client.end(done)));
+    spinUntil(() => reading.readNow() === undefined);
+    t.equal(reading.readNow(), undefined);
+  });
+
+  await t.test('`readNow` does not overtake bytes that were read for another call', async (t) => {
+    const streams = ['', ''];
+    let isFirstCall = true;
+    // The first request of either client starts a statement of the other one, which sends more meanwhile.
+    const serving = (own: number) => (all: string) => {
+      streams[own] += all;
+      if (!isFirstCall) return;
+      isFirstCall = false;
+      const other = 1 - own;
+      pairs[other].network.socket.write(records[other][1]);
+      spinUntil(() => {
+        streams[other] += pairs[other].reading.readNow()?.toString();
+        return streams[other].includes('two');
+      });
+    };
+    const pairs = [
+      await readPair(t, startReading, serving(0)),
+      await readPair(t, startReading, serving(1)),
+    ];
+    const records: Buffer[][] = [];
+    for (const { recordOf } of pairs) records.push([await recordOf('one'), await recordOf('two')]);
+    for (const [i, { network }] of pairs.entries()) network.socket.write(records[i][0]);
+    await until(() => !isFirstCall);
+    t.strictSame(streams.toSorted(), ['one', 'onetwo']);
+  });
 });
+
+/** The tests that every way of reading must pass. */
+async function suite(t: Test, startReading: StartReading): Promise<void> {
+  await t.test('each of eight connections gets its own bytes, with pauses at random', async (t) => {
+    const random = seededRandom(5);
+    const sent = noise(400_000);
+    const all = Array.from({ length: 8 }, async (_, i) => {
+      const { accepted, client } = await tlsPair(t);
+      const pieces: Buffer[] = [];
+      let length = 0;
+      let isPaused = false;
+      const reading = startReading(accepted, (bytes) => {
+        if (isPaused) t.fail('a paused connection is not read');
+        pieces.push(bytes);
+        length += bytes.length;
+        if (random.int(0, 3) > 0) return;
+        reading.pause();
+        isPaused = true;
+        setImmediate(() => {
+          isPaused = false;
+          reading.resume();
+        });
+      });
+      const own = sent.subarray(i * 1000);
+      for (let at = 0; at < own.length; at += 9973) client.write(own.subarray(at, at + 9973));
+      await until(() => length >= own.length + 'first '.length);
+      return Buffer.concat(pieces).equals(Buffer.concat([Buffer.from('first '), own]));
+    });
+    t.ok((await Promise.all(all)).every((equal) => equal));
+  });
+
+  await t.test('a record may arrive byte by byte', async (t) => {
+    const { network, received, recordOf } = await readPair(t, startReading);
+    for (const byte of await recordOf('slowly')) {
+      network.socket.write(Buffer.from([byte]));
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    await until(() => received() !== '');
+    t.equal(received(), 'slowly');
+  });
+
+  await t.test('a paused connection leaves the bytes of its client in the kernel', async (t) => {
+    const { client, network, reading, received } = await readPair(t, startReading);
+    reading.pause();
+    const megabyte = Buffer.alloc(2 ** 20, 'x');
+    let sentBytes = 0;
+    while (network.socket.writableLength < 4 * megabyte.length) {
+      await new Promise((resolve) => client.write(megabyte, resolve));
+      sentBytes += megabyte.length;
+    }
+    t.equal(received(), '');
+    const socket = reading.handOver();
+    socket.on('data', (bytes: Buffer) => {
+      sentBytes -= bytes.length;
+    });
+    socket.resume();
+    await until(() => sentBytes === 0);
+  });
+
+  await t.test('a request that arrives together with close_notify is answered', async (t) => {
+    const ends = await readPair(t, startReading, (all) => {
+      // Short answers leave when the requests of this turn are served.
+      queueMicrotask(() => writer.write(Buffer.from(`answer to ${all}`)));
+    });
+    const { client, network, errors, closed } = ends;
+    const writer = writerFor(ends.accepted);
+    let answers = '';
+    client.on('data', (bytes: Buffer) => {
+      answers += bytes.toString();
+    });
+    const ended = once(client, 'end');
+    network.socket.write(await network.capture((done) => client.end('last', done)));
+    await Promise.all([ended, closed]);
+    t.equal(answers, 'answer to last');
+    t.strictSame(errors, []);
+  });
+
+  await t.test('an end without close_notify closes the socket behind the last bytes', async (t) => {
+    const { network, received, recordOf, closed } = await readPair(t, startReading);
+    network.socket.end(await recordOf('last'));
+    await closed;
+    t.equal(received(), 'last');
+  });
+
+  await t.test('a reset closes the socket with an error', async (t) => {
+    const { network, errors, closed } = await readPair(t, startReading);
+    network.socket.resetAndDestroy();
+    await closed;
+    t.match(errors, [{ message: /ECONNRESET/ }]);
+  });
+
+  await t.test('a damaged record closes the socket, and is not received', async (t) => {
+    const { network, received, recordOf, errors, closed } = await readPair(t, startReading);
+    const damaged = await recordOf('damaged');
+    damaged[8] ^= 1;
+    // This client does not react to the alert.
+    network.socket.removeAllListeners('data');
+    network.socket.write(Buffer.concat([damaged, await recordOf('behind it')]));
+    await closed;
+    t.equal(received(), '');
+    t.match(errors, [{ message: /bad record mac/ }]);
+  });
+
+  for (const side of ['accepted', 'below'] as const) {
+    await t.test(`after the ${side} socket is destroyed its descriptor is free`, async (t) => {
+      const old = await readPair(t, startReading);
+      old[side].destroy();
+      await old.closed;
+      old.network.socket.destroy();
+      // The next connection gets the same descriptor. The old reading must not touch it.
+      const next = await readPair(t, startReading);
+      old.reading.pause();
+      next.client.write('next');
+      await until(() => next.received() !== '');
+      t.equal(next.received(), 'next');
+    });
+  }
+
+  await t.test('another owner gets all bytes that were not received', async (t) => {
+    const { client, reading, received } = await readPair(t, startReading);
+    reading.pause();
+    await new Promise((resolve) => client.write('second', resolve));
+    const socket = reading.handOver();
+    let rest = '';
+    socket.on('data', (bytes: Buffer) => {
+      rest += bytes.toString();
+    });
+    socket.resume();
+    client.end(' third');
+    await once(socket, 'end');
+    t.strictSame([received(), rest], ['', 'second third']);
+  });
+
+  await t.test('writing to a client that has gone does not throw', async (t) => {
+    const { accepted, network, closed } = await readPair(t, startReading);
+    const writer = writerFor(accepted);
+    network.socket.destroy();
+    for (let i = 0; i < 3; i++) writer.write(noise(100_000));
+    await closed;
+    writer.write(Buffer.from('too late'));
+    writer.end();
+    t.ok(accepted.destroyed);
+  });
+}
 
 t.test('answers arrive in order, also when the client does not read', async (t) => {
   const { accepted, client } = await tlsPair(t);
@@ -77,38 +319,4 @@ t.test('answers arrive in order, also when the client does not read', async (t) 
   t.ok(Buffer.concat(pieces).equals(sent));
   t.equal(writer.bufferedBytes, 0);
   t.equal(drained, 1);
-});
-
-t.test('another owner gets all bytes that were not received', async (t) => {
-  const { accepted, client } = await tlsPair(t);
-  let first = '';
-  const reading = readTls(accepted, (bytes) => {
-    first += bytes.toString();
-    reading.pause();
-  });
-  await until(() => first !== '');
-  client.write('second');
-  await new Promise((resolve) => setTimeout(resolve, 20));
-  const socket = reading.handOver();
-  let rest = '';
-  socket.on('data', (bytes: Buffer) => {
-    rest += bytes.toString();
-  });
-  socket.resume();
-  client.end(' third');
-  await once(socket, 'end');
-  t.strictSame([first, rest], ['first ', 'second third']);
-});
-
-t.test('writing to a client that has gone does not throw', async (t) => {
-  const { accepted, client } = await tlsPair(t);
-  readTls(accepted, () => {});
-  const writer = writerFor(accepted);
-  accepted.on('error', () => {});
-  client.destroy();
-  for (let i = 0; i < 3; i++) writer.write(noise(100_000));
-  await once(accepted, 'close');
-  writer.write(Buffer.from('too late'));
-  writer.end();
-  t.ok(accepted.destroyed);
 });

@@ -11,7 +11,7 @@ import { responses } from '../../protocol/responses.ts';
 import { Writer } from '../../protocol/words.ts';
 import { type ConnectionWriter, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
 import type { Reading, StartReading } from '../../runtime/sockets/reading.ts';
-import { readTls, TlsWriter } from '../../runtime/sockets/tls-connection.ts';
+import { TlsWriter } from '../../runtime/sockets/tls-writes.ts';
 import type { AnswerGroup, GroupMember } from './answer-group.ts';
 import type { BusyPoll } from './busy-poll.ts';
 import type { ClientOrigin } from './client-origin.ts';
@@ -77,8 +77,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
 
   /** @param accepted a socket that was accepted with `pauseOnConnect`. Use `socket` instead of it after this call. */
   constructor(accepted: Socket, origin: ClientOrigin, deps: ClientConnectionDependencies) {
-    const { busyPoll, logger } = deps;
-    const startReading = origin.tls === undefined ? deps.startReading : readTls;
+    const { busyPoll, logger, startReading } = deps;
     this.#deps = deps;
     this.#origin = origin;
     this.#busyPoll = busyPoll;
