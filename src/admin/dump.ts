@@ -84,7 +84,7 @@ export class DumpConnection {
    * applied its log yet. C servers cannot say so. @throws ClientError `notLeader`
    */
   async confirmLeader(): Promise<void> {
-    this.#send({ kind: 'newestEntry', unused: 0n });
+    this.#send({ kind: 'newestEntry', after: 0 });
     await this.#answerIfKnown();
   }
 

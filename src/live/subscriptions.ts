@@ -19,6 +19,8 @@ export interface SubscriptionsDependencies {
   readonly limit: number;
   /** A number that no connection has: `dqlited kill` takes both. */
   readonly nextId: () => number;
+  /** Is told whether this server has subscribers: as a follower it then applies each commit at once. */
+  readonly following: { want(isWanted: boolean): void };
   /** Subscriptions have the limits and the audit trail of sessions. */
   readonly shared: Pick<Shared, 'clientMemory' | 'clock' | 'limits' | 'onAudit'>;
 }
@@ -29,6 +31,7 @@ export class Subscriptions {
   readonly shared: SubscriptionsDependencies['shared'];
   readonly counts = { changes: { open: 0, lines: 0 }, live: { open: 0, lines: 0 } };
   readonly #nextId: () => number;
+  readonly #following: SubscriptionsDependencies['following'];
   readonly #open = new Map<Subscription, { readonly id: number; readonly since: number }>();
   #isStopping = false;
 
@@ -36,6 +39,7 @@ export class Subscriptions {
     this.limit = deps.limit;
     this.shared = deps.shared;
     this.#nextId = deps.nextId;
+    this.#following = deps.following;
   }
 
   /** Returns why the subscription is refused. Undefined: it is open until `remove`. */
@@ -44,11 +48,13 @@ export class Subscriptions {
     if (this.#open.size >= this.limit) return 'full';
     this.#open.set(subscription, { id: this.#nextId(), since: this.shared.clock.now() });
     this.counts[subscription.kind].open++;
+    this.#following.want(true);
     return undefined;
   }
 
   remove(subscription: Subscription): void {
     if (this.#open.delete(subscription)) this.counts[subscription.kind].open--;
+    this.#following.want(this.#open.size > 0);
   }
 
   /** The lines for `dqlited sessions`. */

@@ -101,8 +101,8 @@ export const requestTable = {
   newestEntry: {
     type: 0,
     schemas: [extensionSchema],
-    doc: 'A follower asks this before it answers reads: the leader proves that it leads, and tells the entry that it has applied last.',
-    fields: { unused: uint64 },
+    doc: 'A follower asks this before it answers reads: the leader proves that it leads, and tells the entry that it has applied last. Unless `after` is 0, it waits up to a second for a later one.',
+    fields: { after: count64 },
   },
   client: { type: 1, schemas: [0], doc: 'Registers a client id.', fields: { id: uint64 } },
   actFor: {

@@ -29,6 +29,11 @@ export interface CommitSubscriber {
    * follow each other. Asked when all earlier commits of other databases are heard.
    */
   needsEachEntry?(name: string): boolean;
+  /**
+   * A snapshot or checkpoint of the entry `index` begins, and no start will repeat the commits up to it. The snapshot waits for the result,
+   * which must not reject.
+   */
+  beforeSnapshot?(index: Index): Promise<void> | undefined;
 }
 
 /** The commits of all databases of this server, for any number of subscribers. They hear in the order in which they have subscribed. */
@@ -58,6 +63,10 @@ export class CommitStream {
 
   needsEachEntry(name: string): boolean {
     return this.#subscribers.some((subscriber) => subscriber.needsEachEntry?.(name));
+  }
+
+  beforeSnapshot(index: Index): Promise<unknown> {
+    return Promise.all(this.#subscribers.map((subscriber) => subscriber.beforeSnapshot?.(index)));
   }
 }
 

@@ -29,6 +29,8 @@ export interface SnapshotExtras {
   readonly marks?: SnapshotMarks;
   /** Wants to know where the pages are when they are in a checkpoint. */
   readonly filing?: PageFiling | undefined;
+  /** No byte of the snapshot can be read before this resolves: see `CommitSubscriber.beforeSnapshot`. */
+  readonly ready?: Promise<unknown>;
 }
 
 /**
@@ -38,7 +40,7 @@ export interface SnapshotExtras {
 export function snapshotOf(
   databases: readonly Database[],
   clock: Clock,
-  { filing, marks = new SnapshotMarks() }: SnapshotExtras = {},
+  { filing, marks = new SnapshotMarks(), ready }: SnapshotExtras = {},
 ): SnapshotData {
   const pinned = databases.map((database): Pinned => {
     const image = database.pinCommitted();
@@ -51,14 +53,19 @@ export function snapshotOf(
     await nextTurn(clock);
     assert(!released, 'a snapshot is read before it is released');
   };
+  async function* whenReady(parts: Parts): Parts {
+    await ready;
+    assert(!released, 'a snapshot is read before it is released');
+    yield* parts;
+  }
+  const content = () => whenReady(contentOf(pinned, turn));
   const changesSince = (earlier: EntryName | undefined) =>
-    changesIn(pinned, marks.versionsAt(earlier), turn);
+    whenReady(changesIn(pinned, marks.versionsAt(earlier), turn));
   return {
     sizeBytes: snapshotBytes(pinned),
-    chunks: () => copiesOf(contentOf(pinned, turn)),
+    chunks: () => copiesOf(content()),
     changesSince: (earlier) => copiesOf(changesSince(earlier)),
-    sharedParts: (changes) =>
-      changes === undefined ? contentOf(pinned, turn) : changesSince(changes.since),
+    sharedParts: (changes) => (changes === undefined ? content() : changesSince(changes.since)),
     ...filing?.forSnapshot(pinned),
     release() {
       if (released) return;

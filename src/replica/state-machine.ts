@@ -206,7 +206,12 @@ export class SqlStateMachine implements StateMachine {
     const databases = this.#catalog.replicated;
     this.#marks.set(this.newestEntry, databases);
     this.#deleted.snapshotTaken(databases);
-    return snapshotOf(databases, this.#deps.clock, { marks: this.#marks, filing: this.#filing });
+    const ready = this.#commits.beforeSnapshot(this.appliedIndex);
+    return snapshotOf(databases, this.#deps.clock, {
+      marks: this.#marks,
+      filing: this.#filing,
+      ready,
+    });
   }
 
   async restore(snapshot: Snapshot): Promise<void> {

@@ -3,6 +3,7 @@ import { ownAddress } from '../cluster/forming/own-entry.ts';
 import { clusterView } from '../cluster/members/cluster-view.ts';
 import { handOver } from '../cluster/members/handover.ts';
 import { LeaderDuties } from '../cluster/members/leader-duties.ts';
+import { PromptFollowing } from '../cluster/members/prompt-following.ts';
 import { Subscriptions } from '../live/subscriptions.ts';
 import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { LiveSettings } from '../operations/observe/live-settings.ts';
@@ -123,6 +124,12 @@ export class Daemon {
     let lastSubscription = 1_000_000_000;
     const subscriptions = new Subscriptions({
       limit: config.maxSubscriptions,
+      following: new PromptFollowing({
+        consensus: raft.consensus,
+        dial,
+        machine,
+        signal: this.#stopping.signal,
+      }),
       nextId: () => ++lastSubscription,
       shared: gateway.shared,
     });

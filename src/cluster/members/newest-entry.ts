@@ -35,14 +35,18 @@ export class NewestEntryQuestions {
     deps.signal.addEventListener('abort', () => this.#link?.connection.close());
   }
 
-  /** Resolves to the entry. A question without an answer ends with the next one. @throws DqliteError `notLeader` */
-  async ask(): Promise<EntryName> {
+  /**
+   * Resolves to the entry. A question without an answer ends with the next one.
+   * @param after the leader waits a moment for an entry behind this index. 0: it answers at once
+   * @throws DqliteError `notLeader`
+   */
+  async ask(after = 0): Promise<EntryName> {
     const { leader } = this.#deps.consensus.latest;
     if (leader === undefined || this.#hasRefused(leader)) throw DqliteError.of('notLeader');
     try {
       const link = await this.#linkTo(leader);
       link.busy = true;
-      const answer = await link.connection.ask({ kind: 'newestEntry', unused: 0n }, 'entry');
+      const answer = await link.connection.ask({ kind: 'newestEntry', after }, 'entry');
       link.busy = false;
       return { index: answer.index as Index, term: answer.term as Term };
     } catch (error) {

@@ -161,13 +161,35 @@ export function* change(session: Session, wanted: Change): Steps {
 }
 
 /** Tells a server that follows what it has to apply before it answers a read. */
-export function* newestEntry(session: Session, _request: RequestOf<'newestEntry'>): Steps {
+export function* newestEntry(session: Session, { after }: RequestOf<'newestEntry'>): Steps {
   const { leaderProof, machine } = session.shared;
+  if (after > 0 && after === machine.appliedIndex && machine.leadingTerm !== undefined) {
+    const next = nextCommit(session);
+    yield* session.task.pause((task) => waitForPromise(next, task, 'a commit'), undefined);
+  }
   if (machine.leadingTerm === undefined) yield* session.untilReady();
   if (!leaderProof.held()) {
     yield* session.task.pause((waiter) => leaderProof.wait(waiter), 'notLeader');
   }
   session.reply({ kind: 'entry', ...machine.newestEntry });
+}
+
+/** How long a follower with subscribers waits for an answer when nothing is committed. */
+const longestCommitWaitMs = 1000;
+
+/** Resolves after the next commit or transition, or after `longestCommitWaitMs`. */
+function nextCommit({ shared: { clock, machine } }: Session): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      timer.cancel();
+      unsubscribe();
+      stopListening();
+      resolve();
+    };
+    const timer = clock.after(longestCommitWaitMs, end);
+    const unsubscribe = machine.commits.subscribe({ committed: end });
+    const stopListening = machine.listen({ transition: end });
+  });
 }
 
 /** @throws DqliteError when this server does not lead */
