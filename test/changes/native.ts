@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PageStore } from '../../src/vfs/page-store.ts';
+import { Database } from '../../src/vfs/versions/database.ts';
 
 function python(argumentsIn, input = '') {
   const folder = mkdtempSync(join(tmpdir(), 'dqlited-changes-'));
@@ -30,7 +31,7 @@ export function* follow(database, steps, setup = []) {
 }
 
 export function newDatabase() {
-  return new PageStore().create('app');
+  return new Database(new PageStore(), 'app');
 }
 
 /** What native SQLite reads from these pages. */
