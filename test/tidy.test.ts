@@ -50,7 +50,8 @@ const imports = {
     'protocol native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls operations/observe',
   'security/access':
     'protocol native gateway/ports runtime/process operations/observe frontends/dqlite',
-  cli: 'protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
+  'sqlite-file': 'protocol client admin formats runtime/sql-threads',
+  cli: 'sqlite-file protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
   'cluster/forming': 'protocol storage client admin operations/settings runtime/process',
   'cluster/scrub': 'protocol native storage client admin operations/observe',
   'cluster/raft-thread':
@@ -304,7 +305,7 @@ t.test('every source file exports something and every test tests', (t) => {
     'src/operations/backup/archive-worker.ts',
     'src/cluster/scrub/scrub-worker.ts',
     'src/cli/demo/server-worker.ts',
-    'src/cli/sqlite-file/examination-worker.ts',
+    'src/sqlite-file/examination-worker.ts',
     'packages/console/src/main.tsx',
   ];
   const silent = sources.filter((path) => !entries.includes(path) && !/^export /m.test(read(path)));

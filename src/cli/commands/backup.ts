@@ -44,7 +44,7 @@ Example:
     );
   withArchive(verify).action(async (options: VerifyOptions) => {
     const { verifyArchive } = await import('../../operations/offline/verification.ts');
-    const { findDamage } = await import('../sqlite-file/find-damage.ts');
+    const { findDamage } = await import('../../sqlite-file/find-damage.ts');
     const { all = false, cluster, timeline } = options;
     const place = placeOf(options, terminal);
     for await (const found of verifyArchive({ place, cluster, timeline, all, findDamage })) {

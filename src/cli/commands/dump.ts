@@ -13,10 +13,10 @@ import { Failure, isExpected, UsageError } from '../../base/errors.ts';
 import { placeSqliteFile, targetOf } from '../../operations/offline/whole-file.ts';
 import { address as anyAddress } from '../../operations/settings/setting-kinds.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
+import { describeMissing } from '../../sqlite-file/missing-features.ts';
 import { exitCode } from '../failure.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
-import { describeMissing } from '../sqlite-file/missing-features.ts';
 
 interface DumpOptions extends ServersOptions {
   readonly from?: string;
@@ -210,7 +210,7 @@ async function writeFile(
 
 /** Says when the schema in a file needs functions that only the servers have. */
 async function warnOfAddedSql(terminal: Terminal, path: string): Promise<void> {
-  const { examine } = await import('../sqlite-file/examine.ts');
+  const { examine } = await import('../../sqlite-file/examine.ts');
   const added = await examine(path, (file) => file.added).catch((error: unknown) => {
     // The file is what the server has, whatever SQLite thinks of it.
     if (!isExpected(error)) throw error;

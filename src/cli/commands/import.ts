@@ -5,11 +5,11 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { loadFile } from '../../admin/load.ts';
 import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import { describeMissing } from '../../sqlite-file/missing-features.ts';
+import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
-import { describeMissing } from '../sqlite-file/missing-features.ts';
-import { withSqliteFile } from '../sqlite-file/sqlite-file.ts';
 import type { TableOptions } from '../table-import/table.ts';
 import { tableOptions } from '../table-import/table-options.ts';
 

@@ -2,7 +2,7 @@ import { closeSync, createReadStream, fstatSync, openSync, readSync } from 'node
 import { pipeline, Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { Failure, UsageError } from '../../base/errors.ts';
-import { openTemporaryFile, writeTemporary } from '../temporary-file.ts';
+import { openTemporaryFile, writeTemporary } from '../../sqlite-file/temporary-file.ts';
 
 /** Rows of this many bytes are parsed at a time. Fewer objects then survive a collection of V8's young generation. */
 const chunkBytes = 64 * 1024;

@@ -1,6 +1,6 @@
 import type { Database, Sqlite3Static } from '@sqlite.org/sqlite-wasm';
-import { addedFunctionNames, addedTableFunctionNames } from '../../base/added-sql.ts';
-import { quotedName } from '../../formats/sql-names.ts';
+import { addedFunctionNames, addedTableFunctionNames } from '../base/added-sql.ts';
+import { quotedName } from '../formats/sql-names.ts';
 
 /** Something that a schema needs, and that plain SQLite lacks. */
 export interface MissingFeature {

@@ -1,5 +1,5 @@
 import { parentPort, workerData } from 'node:worker_threads';
-import { Failure, isExpected, UsageError } from '../../base/errors.ts';
+import { Failure, isExpected, UsageError } from '../base/errors.ts';
 import { ExaminedFile } from './examined-file.ts';
 import type { ExaminationData, FromExamination } from './messages.ts';
 import { describeMissing } from './missing-features.ts';

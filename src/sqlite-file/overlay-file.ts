@@ -1,5 +1,5 @@
 import { closeSync, fstatSync, ftruncateSync, readSync } from 'node:fs';
-import { openTemporaryFile, writeTemporary } from '../temporary-file.ts';
+import { openTemporaryFile, writeTemporary } from './temporary-file.ts';
 
 /** The smallest page of SQLite. */
 const blockBytes = 512;

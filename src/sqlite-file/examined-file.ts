@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Database } from '@sqlite.org/sqlite-wasm';
-import { Failure, UsageError } from '../../base/errors.ts';
-import { quotedName } from '../../formats/sql-names.ts';
-import { pageBytes } from '../../protocol/commands.ts';
+import { Failure, UsageError } from '../base/errors.ts';
+import { quotedName } from '../formats/sql-names.ts';
+import { pageBytes } from '../protocol/commands.ts';
 import { isAddedByServers, type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';

@@ -1,4 +1,4 @@
-import { UsageError } from '../../base/errors.ts';
+import { UsageError } from '../base/errors.ts';
 import { examine } from './examine.ts';
 import { DamagedFile } from './examined-file.ts';
 

@@ -1,10 +1,10 @@
 import { realpath, stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { untilAborted } from '../../../packages/client/src/deadline.ts';
-import type { LoadedFile } from '../../admin/load.ts';
-import { Failure, UsageError } from '../../base/errors.ts';
-import { pageBytes } from '../../protocol/commands.ts';
+import { untilAborted } from '../../packages/client/src/deadline.ts';
+import type { LoadedFile } from '../admin/load.ts';
+import { Failure, UsageError } from '../base/errors.ts';
+import { pageBytes } from '../protocol/commands.ts';
 import type { ExaminationData, ExaminedImage, FromExamination } from './messages.ts';
 import type { MissingFeature } from './missing-features.ts';
 import { OverlayFile } from './overlay-file.ts';
