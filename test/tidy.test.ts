@@ -53,7 +53,8 @@ const imports = {
   'sqlite-file': 'protocol client admin formats runtime/sql-threads',
   cli: 'sqlite-file protocol native gateway/ports client admin archive formats security/certificates operations/settings runtime/process operations/observe operations/offline runtime/sql-threads security/access',
   'cluster/forming': 'protocol storage client admin operations/settings runtime/process',
-  'cluster/scrub': 'protocol native storage client admin operations/observe',
+  'cluster/scrub':
+    'protocol threads runtime/process native storage client admin operations/observe',
   'cluster/raft-thread':
     'protocol raft threads replica native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
   'cluster/members':

@@ -52,7 +52,7 @@ const transactionsWithoutDelay = 200;
 
 /**
  * Decides when the next batch of entries leaves for Raft. Entries leave in the order in which they were added. Small transactions of one
- * database that follow each other in a batch become one entry. docs/design/execution.md gives the reasons for the rules.
+ * database that follow each other in a batch become one entry. See docs/design/execution.md.
  */
 export class GroupCommit {
   readonly #deps: GroupCommitDependencies;

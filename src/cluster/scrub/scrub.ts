@@ -2,8 +2,9 @@ import { Worker } from 'node:worker_threads';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ScrubStatus } from '../../operations/observe/status.ts';
+import { Channel } from '../../threads/channel.ts';
 import type { Repairs } from './repairs.ts';
-import type { FromScrubThread, ScrubThreadData } from './scrub-messages.ts';
+import { scrubService } from './scrub-service.ts';
 
 /** The compiled file runs the compiled thread, the source runs the source. */
 const ENTRY = new URL(
@@ -17,13 +18,16 @@ const hurryMs = 5000;
 const againMs = 60_000;
 /** How often that happens without an end of the damage. One damaged segment may need two new snapshots. */
 const mostRepeats = 5;
+/** The thread reads on while fewer damaged places wait for their repair. */
+const mostWaiting = 1000;
 
 /** What `Scrub` works with. */
-export interface ScrubDependencies extends ScrubThreadData {
+export interface ScrubDependencies {
+  readonly directory: string;
   /** How often all files are read. 0: never. */
   readonly intervalMs: number;
   readonly repairs: Repairs;
-  readonly clock: Pick<Clock, 'after'>;
+  readonly clock: Clock;
   readonly logger: Logger;
 }
 
@@ -92,26 +96,22 @@ export class Scrub {
 
   /** Resolves when everything was read, and what is damaged was repaired as far as possible. */
   async #readAll(): Promise<{ damages: number; readBytes: number }> {
-    const { directory, repairs } = this.#deps;
-    let damages = 0;
-    let repairing = Promise.resolve();
-    const worker = new Worker(ENTRY, {
-      name: 'scrub',
-      workerData: { directory } satisfies ScrubThreadData,
-    });
+    const { clock, directory, repairs } = this.#deps;
+    const worker = new Worker(ENTRY, { name: 'scrub' });
     this.#worker = worker;
-    const readBytes = await new Promise<number>((resolve, reject) => {
-      worker.on('message', (message: FromScrubThread) => {
-        if (message.type === 'end') return resolve(message.readBytes);
+    const channel = new Channel(worker, clock);
+    worker.on('error', (error: Error) => channel.close(error));
+    worker.on('exit', () => channel.close(new Error('the thread has ended')));
+    const thread = channel.remote(scrubService);
+    try {
+      let damages = 0;
+      for await (const damage of thread.stream('damages', mostWaiting, directory)) {
         damages++;
-        repairing = repairing.then(() => repairs.repair(message.damage));
-        repairing.catch(reject);
-      });
-      worker.on('error', reject);
-      // The promise has its result already, if the thread has come to its end.
-      worker.on('exit', () => reject(new Error('the thread has ended')));
-    });
-    await repairing;
-    return { damages, readBytes };
+        await repairs.repair(damage);
+      }
+      return { damages, readBytes: await thread.call('readBytes') };
+    } finally {
+      void worker.terminate();
+    }
   }
 }
