@@ -119,7 +119,7 @@ export class SqlLexer {
    * For a text that arrives in chunks. Returns a few units that stand for the present token, which is the last of its chunk and no closed comment: a
    * lexer that reads them before the next chunk finds the same kind of token, with the same end. So no chunk is read twice.
    */
-  stub(): number[] {
+  equivalentPrefix(): number[] {
     const units = (from: number, to: number): number[] =>
       Array.from({ length: to - from }, (_, i) => this.#at(from + i));
     const { start, end } = this;

@@ -81,10 +81,10 @@ export class StatementSplitter {
   /** Yields the statements that end in this chunk. Read all of them before the next call. */
   *push(chunk: SqlText): Generator<StatementSpan> {
     const held = this.#held;
-    const sql = held === undefined ? chunk : joined(held.stub, chunk);
-    const stubLength = sql.length - chunk.length;
-    const base = this.#length - stubLength;
-    const lines = new LineCounter(sql, stubLength, this.#line);
+    const sql = held === undefined ? chunk : joined(held.prefix, chunk);
+    const prefixLength = sql.length - chunk.length;
+    const base = this.#length - prefixLength;
+    const lines = new LineCounter(sql, prefixLength, this.#line);
     const lexer = new SqlLexer(sql);
     this.#held = undefined;
     while (lexer.nextOfAnyKind()) {
@@ -94,7 +94,7 @@ export class StatementSplitter {
       const start = continued?.start ?? base + lexer.start;
       const line = continued?.line ?? lines.at(lexer.start);
       if (isHeld) {
-        this.#held = { stub: lexer.stub(), start, line, isString: typeof sql === 'string' };
+        this.#held = { prefix: lexer.equivalentPrefix(), start, line, isString: typeof sql === 'string' };
       } else if (this.#take(lexer, start, base + lexer.end, line)) {
         yield this.#span();
       }
@@ -108,7 +108,7 @@ export class StatementSplitter {
     const held = this.#held;
     this.#held = undefined;
     if (held !== undefined) {
-      const lexer = new SqlLexer(joined(held.stub, held.isString ? '' : new Uint8Array()));
+      const lexer = new SqlLexer(joined(held.prefix, held.isString ? '' : new Uint8Array()));
       if (lexer.next()) this.#take(lexer, held.start, this.#length, held.line);
     }
     if (this.#state === 'between') return;
@@ -134,7 +134,7 @@ export class StatementSplitter {
 }
 
 interface HeldToken {
-  readonly stub: readonly number[];
+  readonly prefix: readonly number[];
   readonly isString: boolean;
   readonly start: number;
   readonly line: number;
@@ -145,11 +145,11 @@ function mayGoOn({ kind, isUnclosed }: SqlLexer): boolean {
   return kind === 'comment' ? isUnclosed : kind !== 'blank' && kind !== 'semicolon';
 }
 
-function joined(stub: readonly number[], chunk: SqlText): SqlText {
-  if (typeof chunk === 'string') return String.fromCharCode(...stub) + chunk;
-  const bytes = new Uint8Array(stub.length + chunk.length);
-  bytes.set(stub);
-  bytes.set(chunk, stub.length);
+function joined(prefix: readonly number[], chunk: SqlText): SqlText {
+  if (typeof chunk === 'string') return String.fromCharCode(...prefix) + chunk;
+  const bytes = new Uint8Array(prefix.length + chunk.length);
+  bytes.set(prefix);
+  bytes.set(chunk, prefix.length);
   return bytes;
 }
 

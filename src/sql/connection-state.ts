@@ -24,14 +24,14 @@ export interface ConnectionState {
   readonly temporary: readonly TemporaryDatabase[];
 }
 
-/** Work in parts. Others may have their turn between two parts. */
-export type InParts<Result> = Generator<undefined, Result, undefined>;
+/** Work in steps. Other sessions may run between two steps. */
+export type InSteps<Result> = Generator<undefined, Result, undefined>;
 
-/** Pages that are copied in one part: about a tenth of a millisecond. */
-const pagesPerPart = 64;
+/** Pages that are copied in one step: about a tenth of a millisecond. */
+const pagesPerStep = 64;
 
 /** Reads the state of a connection. No statement of it may be running, and no transaction may be open. */
-export function* readState(connection: SqliteConnection): InParts<ConnectionState> {
+export function* readState(connection: SqliteConnection): InSteps<ConnectionState> {
   const { customized, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
   if (!hasTemporary) return { customized, settings, temporary };
@@ -57,7 +57,7 @@ export function* readState(connection: SqliteConnection): InParts<ConnectionStat
 export function* writeState(
   connection: SqliteConnection,
   { customized, settings, temporary }: ConnectionState,
-): InParts<void> {
+): InSteps<void> {
   const { uses } = connection;
   // The copies pass by the authorizer, which would note them.
   uses.customized ||= customized;
@@ -85,7 +85,7 @@ export function applySettings(connection: SqliteConnection, settings: Settings):
 function* writeTemporary(
   connection: SqliteConnection,
   temporary: readonly TemporaryDatabase[],
-): InParts<void> {
+): InSteps<void> {
   const present = new Set(temporaryNames(connection));
   for (const { name, pages } of temporary) {
     const isPresent = present.delete(name);
@@ -133,14 +133,14 @@ interface Place {
 }
 
 /** Copies a whole database with SQLite's backup interface. */
-function* copyDatabase(from: Place, to: Place): InParts<void> {
+function* copyDatabase(from: Place, to: Place): InSteps<void> {
   const { core } = to.connection;
   const backup = core.startBackup(from, to);
   if (backup === 0) throw to.connection.failure();
   let code: number = resultCode.ok;
   try {
     while (code === resultCode.ok) {
-      code = core.stepBackup(backup, pagesPerPart);
+      code = core.stepBackup(backup, pagesPerStep);
       yield;
     }
   } finally {
@@ -149,13 +149,13 @@ function* copyDatabase(from: Place, to: Place): InParts<void> {
   if (code !== resultCode.done) throw to.connection.failure();
 }
 
-function* pagesOf(database: Database): InParts<Uint8Array> {
+function* pagesOf(database: Database): InSteps<Uint8Array> {
   const image = database.pinCommitted();
   try {
     const pages = new Uint8Array(new SharedArrayBuffer(image.pageCount * pageBytes));
     for (let number = 1; number <= image.pageCount; number++) {
       image.copyPage(number, pages, (number - 1) * pageBytes);
-      if (number % pagesPerPart === 0) yield;
+      if (number % pagesPerStep === 0) yield;
     }
     return pages;
   } finally {

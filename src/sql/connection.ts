@@ -14,7 +14,7 @@ import type { Settings } from './connection-settings.ts';
 import {
   applySettings,
   type ConnectionState,
-  type InParts,
+  type InSteps,
   readState,
   writeState,
 } from './connection-state.ts';
@@ -22,7 +22,7 @@ import { SqliteStatement } from './connection-statement.ts';
 import { ConnectionUses } from './connection-uses.ts';
 import type { Connection, Counts, Prepared } from './engine.ts';
 import type { SqliteCore } from './engines/core.ts';
-import type { Circumstances } from './engines/host.ts';
+import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { ServerStatement } from './server-statement.ts';
 import { excessIn } from './statement-text.ts';
@@ -119,20 +119,20 @@ export class SqliteConnection implements Connection {
     return this.uses.changed;
   }
 
-  readState(): InParts<ConnectionState> {
+  readState(): InSteps<ConnectionState> {
     return readState(this);
   }
 
-  writeState(state: ConnectionState): InParts<void> {
+  writeState(state: ConnectionState): InSteps<void> {
     return writeState(this, state);
   }
 
-  fixCircumstances(circumstances = this.core.chance.next()): Circumstances {
-    this.core.repeat(circumstances);
-    return circumstances;
+  fixSeed(seed = this.core.chance.next()): ReplaySeed {
+    this.core.repeat(seed);
+    return seed;
   }
 
-  releaseCircumstances(): void {
+  releaseSeed(): void {
     this.core.repeat(undefined);
   }
 

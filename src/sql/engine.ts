@@ -4,11 +4,11 @@ import type { Writer } from '../protocol/words.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import type { Settings } from './connection-settings.ts';
-import type { ConnectionState, InParts } from './connection-state.ts';
-import type { Circumstances } from './engines/host.ts';
+import type { ConnectionState, InSteps } from './connection-state.ts';
+import type { ReplaySeed } from './engines/host.ts';
 import type { StatementDetails } from './remote-statement.ts';
 
-export type { Circumstances, ConnectionState, InParts, Settings, StatementDetails };
+export type { ReplaySeed, ConnectionState, InSteps, Settings, StatementDetails };
 
 /** SQLite: the interface through which the rest of the server uses it. All calls are synchronous. */
 export interface Engine {
@@ -80,17 +80,17 @@ export interface Connection {
   /** A write has the same effect here as on a new connection, and the client cannot see which of the two has run it. */
   readonly writesAsNew: boolean;
   /** What the client has made of the connection. No transaction may be open. */
-  readState(): InParts<ConnectionState>;
+  readState(): InSteps<ConnectionState>;
   /** Gives the connection the state of another one. */
-  writeState(state: ConnectionState): InParts<void>;
+  writeState(state: ConnectionState): InSteps<void>;
   /** The state has changed since `writeState`, or since the connection was opened. */
   readonly stateChanged: boolean;
   /**
    * All connections of the engine see this time and these random numbers from now on, or new ones that can be repeated.
-   * Returns them. Call `releaseCircumstances` before another session has its turn.
+   * Returns them. Call `releaseSeed` before another session has its turn.
    */
-  fixCircumstances(circumstances?: Circumstances): Circumstances;
-  releaseCircumstances(): void;
+  fixSeed(seed?: ReplaySeed): ReplaySeed;
+  releaseSeed(): void;
   /**
    * The name of a client that may only read the database. Statements that SQLite does not call read-only are not compiled,
    * and the file takes no write lock, whatever a statement does. Undefined: the client may write.

@@ -40,7 +40,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     test: 'gateway/sql-threads.test.ts',
   },
   'an SQL thread sends all rows of a read that has moved': {
-    file: 'src/gateway/requests/on-thread.ts',
+    file: 'src/gateway/execution/thread-call.ts',
     patches: [{ find: 'sent: open.threads.sent }', replace: 'sent: undefined }' }],
     why: 'the client gets the first rows twice',
     test: 'gateway/sql-threads.test.ts',

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { ReplayBuffer } from '../../src/gateway/statements/replay-buffer.ts';
+import { ReplayBuffer } from '../../src/gateway/execution/replay-buffer.ts';
 
 t.test('copies of parameters keep their bytes, also after the transaction has ended', (t) => {
   const log = new ReplayBuffer();

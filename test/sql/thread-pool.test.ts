@@ -54,7 +54,7 @@ class Bench {
       format: 'declared',
       readOnlyFor: undefined,
       maxRowsBytes: 0,
-      circumstances: undefined,
+      seed: undefined,
     };
     return this.pool.run(statement);
   }

@@ -5,8 +5,8 @@ import { isBlankFrom } from '../../sql/statement-text.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { inspectMoved, moveTransaction } from './moved-transaction.ts';
-import { inspectOnThread, type ThreadAnswer } from './on-thread.ts';
+import { inspectMoved, moveTransaction } from '../execution/moved-transaction.ts';
+import { inspectOnThread, type ThreadAnswer } from '../execution/thread-call.ts';
 
 /** A text that had a statement. */
 export type Compiled = Prepared & { readonly statement: Statement };

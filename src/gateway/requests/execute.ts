@@ -8,11 +8,11 @@ import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import { cacheKey } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
-import { pageHasCome } from './absent-page.ts';
+import { pageHasCome } from '../execution/page-faults.ts';
 import { compile } from './compile.ts';
-import { moveTransaction, runMoved } from './moved-transaction.ts';
+import { moveTransaction, runMoved } from '../execution/moved-transaction.ts';
 import { preparedStatement } from './statements.ts';
-import { writeOnThread } from './write-on-thread.ts';
+import { writeOnThread } from '../execution/long-write.ts';
 
 /** The statements of one text run for this time before other sessions have their turn. */
 const sliceMs = 5;

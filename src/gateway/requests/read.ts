@@ -9,9 +9,9 @@ import { mayBePlainRead, type ReadConnection } from '../reads/read-connection.ts
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { pageHasCome } from './absent-page.ts';
-import { moveTransaction } from './moved-transaction.ts';
-import { readOnThread } from './on-thread.ts';
+import { pageHasCome } from '../execution/page-faults.ts';
+import { moveTransaction } from '../execution/moved-transaction.ts';
+import { readOnThread } from '../execution/thread-call.ts';
 
 /** Rows are sent, and other sessions have their turn, whenever this much is written. */
 const sliceBytes = 16 * 1024;

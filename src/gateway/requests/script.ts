@@ -7,7 +7,7 @@ import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { compile } from './compile.ts';
 import { run } from './execute.ts';
-import { runMoved } from './moved-transaction.ts';
+import { runMoved } from '../execution/moved-transaction.ts';
 
 /** The client gets an answer after this time. So its own time limit is one for each statement, and not for all of them. */
 const answerAfterMs = 500;

@@ -17,7 +17,7 @@ import type { BoundText, FromSqlThread, Preconditions } from '../../sql/thread/m
 import type { LongStatement, SqlThreads, ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { Version } from '../../vfs/versions/version.ts';
-import { ReplayBuffer } from '../statements/replay-buffer.ts';
+import { ReplayBuffer } from '../execution/replay-buffer.ts';
 import type { RunningTime } from '../statements/running-time.ts';
 
 /** What a statement on an SQL thread has changed. */
@@ -48,7 +48,7 @@ export type ThreadEnd = Pick<
 >;
 
 /** How a statement runs on a thread. */
-export type ThreadRun = Pick<LongStatement, 'kind' | 'rows' | 'sent' | 'goesOn' | 'isBeside'>;
+export type ThreadRun = Pick<LongStatement, 'kind' | 'rows' | 'sent' | 'goesOn' | 'isOptimistic'>;
 
 /** A statement with longer values runs on a thread from the beginning: 8 MiB would hold up everybody for 20 ms and more. */
 const mostValueBytesHere = 512 * 1024;
@@ -142,7 +142,7 @@ export class ThreadAccess {
     // random, too, which `volatile` does not tell.
     const isSeen = !controls && (inTransaction || (readOnly && volatile));
     return {
-      circumstances: isSeen ? runsOn.fixCircumstances() : undefined,
+      seed: isSeen ? runsOn.fixSeed() : undefined,
       counts: connection.counts(),
       settings: connection.settings,
     };
@@ -189,7 +189,7 @@ export class ThreadAccess {
   /** The running statement ends, or lets other sessions run. */
   rest(connection: Connection): void {
     connection.leavesForPages = false;
-    if (this.#preconditions?.circumstances !== undefined) connection.releaseCircumstances();
+    if (this.#preconditions?.seed !== undefined) connection.releaseSeed();
   }
 
   /**
@@ -346,7 +346,7 @@ export class ThreadAccess {
       readOnlyFor: connection.readOnlyFor,
       state: undefined,
       counts: begun?.counts ?? connection.counts(),
-      circumstances: how.sent === undefined ? undefined : begun?.circumstances,
+      seed: how.sent === undefined ? undefined : begun?.seed,
       format,
       maxRowsBytes,
     };

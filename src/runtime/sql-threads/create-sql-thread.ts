@@ -19,20 +19,20 @@ const STACK_MIB = 4;
  * an upgrade may have replaced the file with one that this server does not understand.
  */
 export function sqlThreadCreator(
-  data: Omit<SqlThreadData, 'turn'>,
+  data: Omit<SqlThreadData, 'slice'>,
   logger: Logger,
 ): CreateSqlThread {
   const program = isSource
     ? new URL('./sql-worker.ts', import.meta.url)
     : readFileSync(new URL('./sql-worker.cjs', import.meta.url), 'utf8');
-  return (events, turn) => {
+  return (events, slice) => {
     const temporaryUse = newUse(data.limits.temporaryUse);
     const limits = { ...data.limits, temporaryUse };
     const others = new Set(system.threads());
     const worker = new Worker(program, {
       name: 'sql',
       eval: !isSource,
-      workerData: { ...data, limits, turn } satisfies SqlThreadData,
+      workerData: { ...data, limits, slice } satisfies SqlThreadData,
       resourceLimits: { stackSizeMb: STACK_MIB },
     });
     // A start takes more time than many statements. Small requests do not wait for it.

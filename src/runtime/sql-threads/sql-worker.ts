@@ -12,7 +12,7 @@ import { threadStore } from '../../vfs/versions/database-view.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
 import { StatementPriority } from './statement-priority.ts';
-import { StatementTurn } from './statement-turn.ts';
+import { SliceGate } from './slice-gate.ts';
 
 /** What an SQL thread is started with. */
 export interface SqlThreadData {
@@ -21,8 +21,8 @@ export interface SqlThreadData {
   readonly pageLimits: PageStoreLimits;
   /** Where the thread puts what does not fit into the memory. */
   readonly directory: string;
-  /** See `turnWord`. */
-  readonly turn: Int32Array;
+  /** See `sliceWord`. */
+  readonly slice: Int32Array;
 }
 
 /** Pages that a statement keeps in its cache: 8 MiB. */
@@ -32,14 +32,14 @@ const cachePages = 2048;
 function run(port: MessagePort, data: SqlThreadData): void {
   const { directory, engine, limits, pageLimits } = data;
   const priority = new StatementPriority();
-  const turn = new StatementTurn(data.turn);
+  const slice = new SliceGate(data.slice);
   const all = { ...limits, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
     store: threadStore(pageLimits, crc),
     pages: new SharedPages({
       ...logReading,
-      read: (...where) => turn.rest(() => logReading.read(...where)),
+      read: (...where) => slice.rest(() => logReading.read(...where)),
       // A number is the slot of a page that this thread cannot read.
       ask: (slot) => port.postMessage(slot),
     }),
@@ -47,12 +47,12 @@ function run(port: MessagePort, data: SqlThreadData): void {
     post: (message: FromSqlThread) => port.postMessage(message),
     onProgress: () => {
       priority.check();
-      turn.await();
+      slice.await();
     },
     isSpent: () => !priority.end(),
   });
   port.on('message', (message: ToSqlThread) => {
-    turn.work(() => {
+    slice.work(() => {
       if (message.type === 'more') runner.more(message.id);
       else if (message.type === 'rollBack') runner.rollBack();
       else {

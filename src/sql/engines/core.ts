@@ -13,7 +13,7 @@ import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
 import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
-import { type Circumstances, type EngineHost, RepeatableHost } from './host.ts';
+import { type ReplaySeed, type EngineHost, RepeatableHost } from './host.ts';
 import type { EngineLimits } from './limits.ts';
 import { PlaceholderModule } from './placeholder-module.ts';
 import { beforeRandomFunctions } from './random-functions.ts';
@@ -165,9 +165,9 @@ export class SqliteCore {
     api.sqlite3_progress_handler(pointer, steps, this.#callbacks.progress, pointer);
   }
 
-  /** Statements see the time and the random numbers of `circumstances` from now on. Undefined: the present ones. */
-  repeat(circumstances: Circumstances | undefined): void {
-    if (this.chance.repeat(circumstances)) this.#forgetSeed();
+  /** Statements see the time and the random numbers of `seed` from now on. Undefined: the present ones. */
+  repeat(seed: ReplaySeed | undefined): void {
+    if (this.chance.repeat(seed)) this.#forgetSeed();
   }
 
   /** Fills memory of the instance as `randomblob()` would: a statement that runs again gets the same bytes. */

@@ -15,7 +15,7 @@ export interface EngineHost {
  * The time and the random numbers that one statement has seen. When it runs again with them, on any thread, functions such as
  * `datetime('now')` and `random()` return the same.
  */
-export interface Circumstances {
+export interface ReplaySeed {
   readonly nowMs: number;
   /** Random bytes, the same for all statements of this process. */
   readonly key: Uint8Array;
@@ -31,7 +31,7 @@ const countBytes = 6;
 export class RepeatableHost implements EngineHost {
   readonly #host: EngineHost;
   /** What the running statement sees. Undefined: the present time, and random numbers that nobody can repeat. */
-  #repeated: Circumstances | undefined;
+  #repeated: ReplaySeed | undefined;
   /** How often the running statement has called a random function. */
   #draws = 0;
   #key: Uint8Array | undefined;
@@ -41,8 +41,8 @@ export class RepeatableHost implements EngineHost {
     this.#host = host;
   }
 
-  /** The circumstances for the next statement. */
-  next(): Circumstances {
+  /** The seed for the next statement. */
+  next(): ReplaySeed {
     if (this.#key === undefined) {
       this.#key = new Uint8Array(keyBytes);
       this.#host.randomBytes(this.#key);
@@ -51,12 +51,12 @@ export class RepeatableHost implements EngineHost {
   }
 
   /**
-   * Statements see these circumstances from now on; undefined: the present ones. Returns true when SQLite's generator needs a
+   * Statements see this seed from now on; undefined: the present ones. Returns true when SQLite's generator needs a
    * new seed, because another thread may repeat the last one: both would go on with the same numbers.
    */
-  repeat(circumstances: Circumstances | undefined): boolean {
+  repeat(seed: ReplaySeed | undefined): boolean {
     const hasDrawn = this.#draws > 0;
-    this.#repeated = circumstances;
+    this.#repeated = seed;
     this.#draws = 0;
     return hasDrawn;
   }

@@ -5,7 +5,7 @@ import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-view.ts';
 import type {
-  Circumstances,
+  ReplaySeed,
   ConnectionState,
   Counts,
   Settings,
@@ -19,7 +19,7 @@ export interface BoundText extends Parameters {
 
 /** Everything beside the data on which the result of a statement depends. */
 export interface Preconditions {
-  readonly circumstances: Circumstances | undefined;
+  readonly seed: ReplaySeed | undefined;
   /** Of the session, before the statement. */
   readonly counts: Counts;
   readonly settings: Settings;
@@ -64,7 +64,7 @@ export interface Job extends BoundText {
    */
   readonly goesOn?: boolean;
   /** Others may write while the statement runs: the thread notes which pages it touches, see `WrittenPages`. */
-  readonly isBeside?: boolean;
+  readonly isOptimistic?: boolean;
   /** The statement belongs to an explicit transaction, which began with these statements. Empty after the first job of it. */
   readonly transaction: readonly RepeatedText[] | undefined;
   /** See `Connection.readOnlyFor`. */
@@ -74,7 +74,7 @@ export interface Job extends BoundText {
   /** Of the session, before this statement. */
   readonly counts: Counts;
   /** The time and the random numbers that the client has seen in the first rows. Undefined: the present ones. */
-  readonly circumstances: Circumstances | undefined;
+  readonly seed: ReplaySeed | undefined;
   /** The rows of a write wait in memory: at most this much. */
   readonly maxRowsBytes: number;
   /** One word of shared memory. The main thread sets it to 1 when the statement has to stop. */

@@ -6,7 +6,7 @@ import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { LongStatement } from './sql-threads.ts';
 import type { ThreadJob } from './thread-job.ts';
 import type { SqlThread } from './thread-pool.ts';
-import type { TurnTaker } from './turns.ts';
+import type { SlicedThread } from './time-slices.ts';
 
 /** An SQL thread, as the pool knows it. */
 export class PooledThread {
@@ -29,12 +29,12 @@ export class PooledThread {
   seenSlabs = 0;
   idle: Timer | undefined;
   readonly handle: SqlThread;
-  readonly turn: TurnTaker;
+  readonly slice: SlicedThread;
   #seenGroups = 0;
   #seenNodes = 0;
 
-  constructor(turn: TurnTaker, create: (thread: PooledThread) => SqlThread) {
-    this.turn = turn;
+  constructor(slice: SlicedThread, create: (thread: PooledThread) => SqlThread) {
+    this.slice = slice;
     this.handle = create(this);
   }
 

@@ -22,8 +22,8 @@ export function repeatStatement(
   const { outcome, preconditions } = text;
   connection.applySettings(preconditions.settings);
   connection.setCounts(preconditions.counts);
-  if (preconditions.circumstances === undefined) connection.releaseCircumstances();
-  else connection.fixCircumstances(preconditions.circumstances);
+  if (preconditions.seed === undefined) connection.releaseSeed();
+  else connection.fixSeed(preconditions.seed);
   const digest = new RowDigest();
   let failure: string | undefined;
   try {

@@ -31,7 +31,7 @@ export interface ThreadStatement {
   readonly unfinished: boolean;
   /** When a thread has begun the present statement. Undefined: it waits for a thread. */
   readonly beganAt: Instant | undefined;
-  /** The version that the first statement reads. One with `isBeside` gets the newest version when a thread begins it. */
+  /** The version that the first statement reads. One with `isOptimistic` gets the newest version when a thread begins it. */
   readonly version: Version;
   /** While the statement waits: a thread is starting. It may be for this statement. */
   readonly threadStarts: boolean;

@@ -4,7 +4,7 @@ import { Writer } from '../../protocol/words.ts';
 import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
-import type { Connection, Counts, Engine, InParts, Statement } from '../engine.ts';
+import type { Connection, Counts, Engine, InSteps, Statement } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
 import { isFailedConstraint } from '../sqlite-failures.ts';
@@ -71,8 +71,8 @@ export class StatementRunner {
       const used = this.#connectionFor(job);
       const { connection } = used;
       connection.onProgress(() => this.#shouldStop(job));
-      if (job.circumstances === undefined) connection.releaseCircumstances();
-      else connection.fixCircumstances(job.circumstances);
+      if (job.seed === undefined) connection.releaseSeed();
+      else connection.fixSeed(job.seed);
       const running = this.#start(job, used);
       if (job.kind === 'read') this.#sendRows(running);
       else this.#done(job.goesOn === true ? this.#goOn(running) : running);
@@ -173,7 +173,7 @@ export class StatementRunner {
       open = { view: new DatabaseView(name, store, pages), reader: undefined };
       this.#databases.set(number, open);
     }
-    open.view.show(job.version, job.isBeside);
+    open.view.show(job.version, job.isOptimistic);
     const isPlainRead = job.kind === 'read' && job.transaction === undefined;
     if (isPlainRead && job.state?.customized === false && job.state.settings.length === 0) {
       // A pragma that was too long to be compiled on the main thread may have changed the reader.
@@ -286,7 +286,7 @@ function discard({ connection, view }: Used): void {
 }
 
 /** Does all parts of some work at once: nobody else uses this thread. */
-function finish<Result>(work: InParts<Result>): Result {
+function finish<Result>(work: InSteps<Result>): Result {
   for (;;) {
     const part = work.next();
     if (part.done === true) return part.value;

@@ -65,8 +65,8 @@ export class ThreadJob implements ThreadStatement {
 
   /** For the pool: a thread begins the job now. Others may have written since the job came. */
   begins(): LongStatement {
-    const { database, isBeside } = this.first;
-    if (isBeside === true) this.first = { ...this.first, version: database.head };
+    const { database, isOptimistic } = this.first;
+    if (isOptimistic === true) this.first = { ...this.first, version: database.head };
     this.#pin(this.first);
     return this.first;
   }

@@ -8,7 +8,7 @@ import { type FromSqlThread, failure, type ToSqlThread } from './messages.ts';
 import { PooledThread } from './pooled-thread.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from './sql-threads.ts';
 import { ThreadJob } from './thread-job.ts';
-import { Turns, TurnTaker } from './turns.ts';
+import { TimeSlices, SlicedThread } from './time-slices.ts';
 
 /** An SQL thread that runs. */
 export interface SqlThread {
@@ -28,8 +28,8 @@ export interface SqlThreadEvents {
   ended(): void;
 }
 
-/** Makes an SQL thread. It runs statements only while `turn` says so: see `turnWord`. */
-export type CreateSqlThread = (events: SqlThreadEvents, turn: Int32Array) => SqlThread;
+/** Makes an SQL thread. It runs statements only while `slice` says so: see `sliceWord`. */
+export type CreateSqlThread = (events: SqlThreadEvents, slice: Int32Array) => SqlThread;
 
 /** What a pool is made of. */
 export interface ThreadPoolDependencies {
@@ -38,7 +38,7 @@ export interface ThreadPoolDependencies {
   readonly store: PageStore;
   /** When all of these threads are busy, the next statement waits. */
   readonly maxThreads: number;
-  /** So many statements run at a time: see `Turns`. Undefined: all. */
+  /** So many statements run at a time: see `TimeSlices`. Undefined: all. */
   readonly processors?: number;
   /** Whether the main thread has had requests since the last call. */
   readonly hasRequests?: () => boolean;
@@ -82,7 +82,7 @@ export class ThreadPool implements SqlThreads {
   readonly #texts = new KnownTexts();
   /** Closes spill files whose pages were never published, because the client has gone. */
   readonly #unused = new FinalizationRegistry<Spill>((spill) => spill.close());
-  readonly #turns: Turns;
+  readonly #slices: TimeSlices;
   #newestIsNext = true;
   #lastDatabase = 0;
   #lastId = 0;
@@ -90,7 +90,7 @@ export class ThreadPool implements SqlThreads {
   constructor(deps: ThreadPoolDependencies) {
     this.#deps = deps;
     const { clock, hasRequests = () => false, processors = Number.POSITIVE_INFINITY } = deps;
-    this.#turns = new Turns(clock, processors, hasRequests);
+    this.#slices = new TimeSlices(clock, processors, hasRequests);
     deps.store.memory.isReadElsewhere = () =>
       [...this.#threads].some(({ job }) => job !== undefined);
   }
@@ -119,7 +119,7 @@ export class ThreadPool implements SqlThreads {
   }
 
   close(): void {
-    this.#turns.close();
+    this.#slices.close();
     for (const thread of [...this.#threads, ...this.#retired]) {
       // The process ends only when no timer is left.
       thread.idle?.cancel();
@@ -151,7 +151,7 @@ export class ThreadPool implements SqlThreads {
    * Takes a statement of the client that has the fewest threads out of the queue. Undefined: nobody may have another thread.
    *
    * Statements that were short the last time come first, so that they do not wait until each of a burst of long ones has a thread. Of
-   * the others the oldest is next when all threads run. While more threads start, it is the newest and the oldest in turn: what is
+   * the others the oldest is next when all threads run. While more threads start, it is alternately the newest and the oldest: what is
    * between them may be such a burst.
    */
   #takeNext(mayHave: (job: ThreadJob) => boolean): ThreadJob | undefined {
@@ -201,7 +201,7 @@ export class ThreadPool implements SqlThreads {
     const changes = { ...thread.takeChanges(this.#deps.store), spill };
     const shared = database.shared(version);
     const whole = { ...statement, id, stop, changes, database: named, version: shared };
-    this.#turns.begin(thread.turn, { client, locks: mayWrite, wasShort });
+    this.#slices.begin(thread.slice, { client, locks: mayWrite, wasShort });
     thread.handle.post({ type: 'run', job: whole });
   }
 
@@ -236,7 +236,7 @@ export class ThreadPool implements SqlThreads {
   }
 
   #start(): void {
-    const thread = new PooledThread(new TurnTaker(), (created) =>
+    const thread = new PooledThread(new SlicedThread(), (created) =>
       this.#deps.createThread(
         {
           ready: () => this.#started(created),
@@ -244,7 +244,7 @@ export class ThreadPool implements SqlThreads {
           cannotRead: (slot) => this.#deps.store.memory.tryAgain(slot),
           ended: () => this.#ended(created),
         },
-        created.turn.words,
+        created.slice.words,
       ),
     );
     this.#deps.store.memory.eviction.readers.add(thread.reader);
@@ -265,7 +265,7 @@ export class ThreadPool implements SqlThreads {
     const whole = this.#withSpill(thread, message);
     if (message.type === 'done') thread.usedSlabs += message.written?.slabs.length ?? 0;
     if (message.type !== 'rows') {
-      this.#turns.end(thread.turn);
+      this.#slices.end(thread.slice);
       thread.spent = message.spent;
       this.#remember(thread, job);
       if (!message.open) {
@@ -341,7 +341,7 @@ export class ThreadPool implements SqlThreads {
       return;
     }
     const thread = this.#threadOf(job);
-    if (thread !== undefined) this.#turns.release(thread.turn);
+    if (thread !== undefined) this.#slices.release(thread.slice);
     // A statement that runs notices `job.stop`. A read that waits for its client has to be told.
     thread?.handle.post({ type: 'more', id: job.id });
     const statement = thread?.statement;
@@ -368,7 +368,7 @@ export class ThreadPool implements SqlThreads {
   /** The thread has ended, or its statement does not stop. */
   #lost(thread: PooledThread, why: ErrorName): void {
     const { job } = thread;
-    this.#turns.end(thread.turn);
+    this.#slices.end(thread.slice);
     this.#threads.delete(thread);
     thread.idle?.cancel();
     thread.handle.terminate();

@@ -1,26 +1,26 @@
 import t from 'tap';
-import { Turns, TurnTaker, turn, turnWord } from '../../src/sql/thread/turns.ts';
+import { TimeSlices, SlicedThread, sliceState, sliceWord } from '../../src/sql/thread/time-slices.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 /** A statement that uses a processor whenever it may. */
 interface Statement {
-  readonly taker: TurnTaker;
+  readonly taker: SlicedThread;
   ranMs: number;
 }
 
 /** Statements on threads that are played by the test. */
 class Bench {
   readonly clock = new VirtualClock();
-  readonly turns: Turns;
+  readonly slices: TimeSlices;
   hasRequests = true;
 
   constructor(processors: number) {
-    this.turns = new Turns(this.clock, processors, () => this.hasRequests);
+    this.slices = new TimeSlices(this.clock, processors, () => this.hasRequests);
   }
 
   begin(client = 'client', locks = false, wasShort = false): Statement {
-    const taker = new TurnTaker();
-    this.turns.begin(taker, { client, locks, wasShort });
+    const taker = new SlicedThread();
+    this.slices.begin(taker, { client, locks, wasShort });
     return { taker, ranMs: 0 };
   }
 
@@ -28,7 +28,7 @@ class Bench {
   run(statements: readonly Statement[], ms: number): number {
     let most = 0;
     for (const until = this.clock.now() + ms; this.clock.now() < until; ) {
-      const running = statements.filter(({ taker }) => taker.turn !== turn.wait);
+      const running = statements.filter(({ taker }) => taker.state !== sliceState.wait);
       most = Math.max(most, running.length);
       for (const statement of running) statement.ranMs++;
       const next = this.clock.now() + 1;
@@ -54,14 +54,14 @@ t.test('where a processor is free, a statement never waits', (t) => {
     statements.map(({ ranMs }) => ranMs),
     [1000, 1000],
   );
-  const turns = () => statements.map(({ taker }) => taker.turn);
-  t.same(turns(), [turn.makeRoom, turn.makeRoom], 'small requests need a processor, too');
+  const slices = () => statements.map(({ taker }) => taker.state);
+  t.same(slices(), [sliceState.giveWay, sliceState.giveWay], 'small requests need a processor, too');
   bench.hasRequests = false;
   bench.run(statements, 100);
-  t.same(turns(), [turn.run, turn.run], 'but only while some come');
+  t.same(slices(), [sliceState.run, sliceState.run], 'but only while some come');
   bench.hasRequests = true;
-  for (const { taker } of statements.splice(1)) bench.turns.end(taker);
-  t.same(turns(), [turn.run], 'enough are free');
+  for (const { taker } of statements.splice(1)) bench.slices.end(taker);
+  t.same(slices(), [sliceState.run], 'enough are free');
   t.end();
 });
 
@@ -84,16 +84,16 @@ t.test('a short statement goes first, but not for ever', (t) => {
     const short = bench.begin();
     bench.run([short], 100);
     t.ok(short.ranMs >= 50, `${short.ranMs} of 100 ms with ${processors} processors`);
-    bench.turns.end(short.taker);
+    bench.slices.end(short.taker);
     // One short statement after another, which use all processors.
     for (const statement of long) statement.ranMs = 0;
     for (let round = 0; round < 100; round++) {
       const many = Array.from({ length: processors }, () => bench.begin());
       bench.run([...long, ...many], 100);
-      for (const { taker } of many) bench.turns.end(taker);
+      for (const { taker } of many) bench.slices.end(taker);
     }
     const least = Math.min(...long.map(({ ranMs }) => ranMs));
-    // A turn of 10 ms at least every two seconds.
+    // A slice of 10 ms at least every two seconds.
     t.ok(least >= 50, `a long one ran for ${least} ms of 10 s`);
   }
   t.end();
@@ -134,18 +134,18 @@ t.test('what waits for its client or for the disk leaves the processor to others
   const bench = new Bench(1);
   const resting = bench.begin();
   const other = bench.begin();
-  Atomics.store(resting.taker.words, turnWord.rests, 1);
+  Atomics.store(resting.taker.words, sliceWord.rests, 1);
   bench.run([other], 1000);
   t.ok(other.ranMs >= 980, `${other.ranMs} ms`);
-  t.not(resting.taker.turn, turn.wait, 'it goes on at once');
+  t.not(resting.taker.state, sliceState.wait, 'it goes on at once');
   t.end();
 });
 
 t.test('a statement that has to stop runs until it has', (t) => {
   const bench = new Bench(1);
   const statements = [bench.begin(), bench.begin(), bench.begin()];
-  const waiting = statements.find(({ taker }) => taker.turn === turn.wait) as Statement;
-  bench.turns.release(waiting.taker);
+  const waiting = statements.find(({ taker }) => taker.state === sliceState.wait) as Statement;
+  bench.slices.release(waiting.taker);
   bench.run(statements, 100);
   t.equal(waiting.ranMs, 100);
   t.end();

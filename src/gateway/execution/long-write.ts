@@ -6,7 +6,7 @@ import type { Version } from '../../vfs/versions/version.ts';
 import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
-import { accept, answerOf, resultOf, stateOf, type ThreadAnswer } from './on-thread.ts';
+import { accept, answerOf, resultOf, stateOf, type ThreadAnswer } from './thread-call.ts';
 
 /*
  * A write that is too long for the main thread first runs while others write, so that they do not wait for it. At its end it takes the write
@@ -100,7 +100,7 @@ function* resultBeside(write: Write): Steps<BesideResult | undefined> {
   const { open, rows, session, text } = write;
   const counts = open.connection.counts();
   const state = yield* stateOf(session, open);
-  const how = { kind: 'write', rows, isBeside: true } as const;
+  const how = { kind: 'write', rows, isOptimistic: true } as const;
   const running = open.threads.run(text, open.head, state, how);
   const watch = new LockWatch(write, running);
   try {

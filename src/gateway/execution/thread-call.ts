@@ -1,5 +1,5 @@
 import { DqliteError, type ErrorName } from '../../base/errors.ts';
-import type { ConnectionState, InParts } from '../../sql/engine.ts';
+import type { ConnectionState, InSteps } from '../../sql/engine.ts';
 import type { BoundText, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -54,7 +54,7 @@ export function stateOf(session: Session, open: OpenDatabase): Steps<ConnectionS
 
 function* inTurns<Result>(
   session: Session,
-  work: InParts<Result>,
+  work: InSteps<Result>,
   ifLost: ErrorName,
 ): Steps<Result> {
   try {

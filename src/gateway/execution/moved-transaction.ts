@@ -6,7 +6,7 @@ import type { OpenDatabase } from '../sessions/open-database.ts';
 import type { Session } from '../sessions/session.ts';
 import type { ThreadRun } from '../sessions/thread-access.ts';
 import type { Steps } from '../waiting/task.ts';
-import { answerOf, nextMessage, sendRows, stateOf, type ThreadAnswer } from './on-thread.ts';
+import { answerOf, nextMessage, sendRows, stateOf, type ThreadAnswer } from './thread-call.ts';
 
 /**
  * What the client wants of a statement. `stream`: its rows while they are made. `rows`: its rows when it has ended. `details`:
