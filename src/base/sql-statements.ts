@@ -94,7 +94,12 @@ export class StatementSplitter {
       const start = continued?.start ?? base + lexer.start;
       const line = continued?.line ?? lines.at(lexer.start);
       if (isHeld) {
-        this.#held = { prefix: lexer.equivalentPrefix(), start, line, isString: typeof sql === 'string' };
+        this.#held = {
+          prefix: lexer.equivalentPrefix(),
+          start,
+          line,
+          isString: typeof sql === 'string',
+        };
       } else if (this.#take(lexer, start, base + lexer.end, line)) {
         yield this.#span();
       }

@@ -81,9 +81,14 @@ export class Gateway implements LeadershipListener {
     return this.#loops.get(connection)?.session.interrupt() ?? 'gone';
   }
 
+  /** A number for another client of this server. Operators name clients by it. */
+  nextConnectionId(): number {
+    return ++this.#lastConnection;
+  }
+
   /** Serves a client that has just connected. Each of its requests is checked against what `identity` may do. */
   accept(output: Output, identity: Identity): RequestLoop {
-    const connection = ++this.#lastConnection;
+    const connection = this.nextConnectionId();
     const events = {
       admit: (session: Session) => this.#admit(session),
       ended: (session: Session) => this.#forget(session, connection),

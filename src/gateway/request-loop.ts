@@ -8,13 +8,14 @@ import type { RunningStatement, SessionStatus } from './ports/session-status.ts'
 import { handle } from './requests/handlers.ts';
 import type { ClientStage } from './sessions/input.ts';
 import type { OpenDatabase } from './sessions/open-database.ts';
+import { errorOf } from './sessions/replies.ts';
 import type { RequestTrace } from './sessions/request-trace.ts';
 import { RequestWatch } from './sessions/request-watch.ts';
 import { type Client, Session, type SessionEvents } from './sessions/session.ts';
 import type { Shared } from './sessions/shared.ts';
 import type { Steps } from './waiting/task.ts';
 
-/** Requests that one client gets answered before other clients have their turn. */
+/** Requests that one client gets answered in one turn of the event loop. */
 const requestsPerTurn = 128;
 
 /** Answers that are longer leave before the next request begins. */
@@ -202,23 +203,23 @@ export class RequestLoop {
   /** Answers with a failure, as soon as what it says is certain. */
   *#fail(error: unknown): Steps {
     const { session } = this;
-    let failure = session.errorOf(error);
+    let failure = errorOf(error, session.open, session.shared.engine);
     const { open } = session;
     if (open !== undefined && !open.lost) {
       try {
         if (!tellsOfData(failure)) yield* open.conditions.untilCommitted();
-        else if (!open.mayAnswer) yield* open.conditions.untilMet();
+        else if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
       } catch (unsettled) {
-        failure = session.errorOf(unsettled);
+        failure = errorOf(unsettled, session.open, session.shared.engine);
       }
     }
-    if (this.#open?.hasProposed === true) failure = afterProposal(failure);
+    if (this.#open?.commits.hasProposed === true) failure = afterProposal(failure);
     // The client looks for the leader next: let it find one.
     if (failure.code === 'notLeader') yield* session.untilLeaderKnown();
     session.shared.times.failed(failure.code);
-    session.fail(failure);
+    session.replies.fail(failure, session.open);
     if (!accessErrors.has(failure.code)) return;
-    session.audit('refused', { reason: failure.message });
+    session.login.audit('refused', { reason: failure.message });
     // What this client sends next makes no sense without the refused right.
     if (['mayNotEnter', 'tokenEnded', 'mayNotSpeakRaft'].includes(failure.code)) session.end();
   }

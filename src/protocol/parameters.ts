@@ -117,6 +117,12 @@ export class ParameterCursor {
     };
   }
 
+  /** Passes over parameters that were bound elsewhere. */
+  skip(count: number, valueBytes: number): void {
+    this.#next += count;
+    this.#values.take(valueBytes);
+  }
+
   /**
    * Binds the next `count` parameters to `sink`. If `isLast` is true, no other statement follows, and it is an error when
    * parameters are left. Errors of `sink` are not caught.

@@ -33,7 +33,7 @@ export const confirmingPragmas: ReadonlySet<string> = new Set([
 ]);
 
 /** Settings that change what writes do. */
-export const writeSettings: ReadonlySet<string> = new Set([
+const writeSettings: ReadonlySet<string> = new Set([
   'analysis_limit',
   'auto_vacuum',
   'defer_foreign_keys',

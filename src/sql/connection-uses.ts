@@ -6,7 +6,6 @@ import {
   databaseSettings,
   isSetting,
   settingsBesideReads,
-  writeSettings,
 } from './connection-settings.ts';
 import type { WasmMemory } from './engines/wasm-memory.ts';
 
@@ -73,8 +72,6 @@ export class ConnectionUses {
   /** A client has compiled a statement that changes a temporary or attached database. This stays true. */
   hasTemporary = false;
   readonly settings = new ConnectionSettings();
-  /** A client has compiled a pragma that changes what writes do, or that tells of the writes of other connections. This stays true. */
-  ownsWrites = false;
   /** A setting, a temporary table or the list of attached databases has changed. The owner sets it to false. */
   changed = false;
   /** The result of the present statement depends on the connection. */
@@ -190,8 +187,6 @@ export class ConnectionUses {
 
   #notePragma(name: string, argument: string | undefined, isOfTemporary: boolean): void {
     this.pragmaCount++;
-    // `data_version` tells of the writes of other connections.
-    this.ownsWrites ||= writeSettings.has(name) || name === 'data_version';
     this.analyzes ||= name === 'optimize';
     this.confirms = argument !== undefined && confirmingPragmas.has(name);
     if (argument === undefined) return;

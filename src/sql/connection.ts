@@ -5,6 +5,7 @@ import type { MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { PragmaAnswer } from '../vfs/files/vfs.ts';
+import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
 import { columnChangeOf } from './alter-column-syntax.ts';
@@ -109,10 +110,6 @@ export class SqliteConnection implements Connection {
     const answer = this.#pragmas.answer(this.file, name, argument);
     if (this.uses.pragmaCount === 1) this.#firstAnswer = this.#pragmas.answered;
     return answer;
-  }
-
-  get writesAsNew(): boolean {
-    return !this.uses.customized && !this.uses.ownsWrites;
   }
 
   get stateChanged(): boolean {
@@ -259,6 +256,14 @@ export class SqliteConnection implements Connection {
 
   get version(): Version | undefined {
     return this.file.version;
+  }
+
+  notePages(touched: TouchedPages | undefined): void {
+    this.file.notePages(touched);
+  }
+
+  get touched(): TouchedPages | undefined {
+    return this.file.touched;
   }
 
   changes(): bigint {

@@ -2,13 +2,14 @@ import type { ParameterSink } from '../protocol/parameters.ts';
 import { type PackedRows, type RowShape, storageClass } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
+import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import type { Settings } from './connection-settings.ts';
 import type { ConnectionState, InSteps } from './connection-state.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import type { StatementDetails } from './remote-statement.ts';
 
-export type { ReplaySeed, ConnectionState, InSteps, Settings, StatementDetails };
+export type { ConnectionState, InSteps, ReplaySeed, Settings, StatementDetails };
 
 /** SQLite: the interface through which the rest of the server uses it. All calls are synchronous. */
 export interface Engine {
@@ -42,8 +43,8 @@ export class EngineBroken extends Error {
 export { storageClass };
 export type StorageClass = (typeof storageClass)[keyof typeof storageClass];
 
-/** The purpose of an SQL connection. `session`: one session owns it. `reader` and `writer`: all sessions of a database share it, for plain reads and writes. */
-export type ConnectionUse = 'session' | 'reader' | 'writer';
+/** The purpose of an SQL connection. `session`: one session owns it. `reader`: all sessions of a database share it, for plain reads. */
+export type ConnectionUse = 'session' | 'reader';
 
 /** What `changes()`, `total_changes()` and `last_insert_rowid()` return. */
 export interface Counts {
@@ -77,8 +78,6 @@ export interface Connection {
   applySettings(settings: Settings): void;
   /** Tables that were dropped without the actions of foreign keys: see table-rebuild.ts. The caller removes them. */
   readonly rebuiltTables: string[];
-  /** A write has the same effect here as on a new connection, and the client cannot see which of the two has run it. */
-  readonly writesAsNew: boolean;
   /** What the client has made of the connection. No transaction may be open. */
   readState(): InSteps<ConnectionState>;
   /** Gives the connection the state of another one. */
@@ -87,7 +86,7 @@ export interface Connection {
   readonly stateChanged: boolean;
   /**
    * All connections of the engine see this time and these random numbers from now on, or new ones that can be repeated.
-   * Returns them. Call `releaseSeed` before another session has its turn.
+   * Returns them. Call `releaseSeed` before another session runs.
    */
   fixSeed(seed?: ReplaySeed): ReplaySeed;
   releaseSeed(): void;
@@ -118,6 +117,10 @@ export interface Connection {
   setCounts(counts: Counts): void;
   /** The version that the open transaction sees. Undefined: none is open. */
   readonly version: Version | undefined;
+  /** Adds each page that SQLite reads or writes from now on to `touched`, also those that its cache would have had. No transaction may be open. */
+  notePages(touched: TouchedPages | undefined): void;
+  /** See `notePages`. */
+  readonly touched: TouchedPages | undefined;
   /** `sqlite3_changes64`. */
   changes(): bigint;
   /**

@@ -33,12 +33,7 @@ export function detailsOf(statement: Statement): StatementDetails {
   };
 }
 
-/** The statement can only run on an SQL thread. */
-export class MustMove extends Error {
-  override readonly name = 'MustMove';
-}
-
-/** A statement that is compiled only on SQL threads. Its first step throws `MustMove`. */
+/** A statement that is compiled only on SQL threads. The main thread never steps it. */
 export class RemoteStatement implements Statement {
   readonly sql: Uint8Array;
   readonly details: StatementDetails;
@@ -100,7 +95,7 @@ export class RemoteStatement implements Statement {
   finalize(): void {}
 
   step(): never {
-    throw new MustMove('the statement is compiled only on SQL threads');
+    return this.#noRow();
   }
 
   get shape(): RowShape {
@@ -128,6 +123,6 @@ export class RemoteStatement implements Statement {
   }
 
   #noRow(): never {
-    assert(false, 'a step that throws has no row');
+    assert(false, 'the statement runs only on SQL threads');
   }
 }

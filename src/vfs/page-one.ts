@@ -7,7 +7,7 @@ import { type Page, pageBytes } from '../protocol/commands.ts';
 
 const writeVersionAt = 18;
 const readVersionAt = 19;
-const changeCounterAt = 24;
+export const changeCounterAt = 24;
 const pageCountAt = 28;
 const firstTrunkAt = 32;
 const freeCountAt = 36;

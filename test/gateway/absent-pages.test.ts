@@ -106,22 +106,6 @@ t.test('others are served while a statement waits for pages from the disk', asyn
   t.equal(await client.query(changed), '2000,2500');
 });
 
-t.test('a write on the write connection waits for pages from the disk, too', async (t) => {
-  const { disk, harness } = await serverWithColdPages(t);
-  const clients = [await harness.open('cold'), await harness.open('cold')];
-  for (let i = 1; i <= 8; i++) {
-    const client = clients[i % 2];
-    client?.send(request.execSql("UPDATE t SET v = 'new' WHERE id = ?", [300 * i]));
-    await harness.settle();
-    t.equal(disk.busy, 1, 'the statement waits');
-    while (disk.busy > 0) {
-      disk.answer();
-      await harness.settle();
-    }
-    t.match(await client?.next(), { kind: 'result', rowsAffected: 1n });
-  }
-});
-
 t.test(
   'a client that leaves while its write waits for the disk gives the write lock back',
   async (t) => {

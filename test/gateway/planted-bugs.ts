@@ -41,7 +41,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
   },
   'an SQL thread sends all rows of a read that has moved': {
     file: 'src/gateway/execution/thread-call.ts',
-    patches: [{ find: 'sent: open.threads.sent }', replace: 'sent: undefined }' }],
+    patches: [{ find: 'stopped?.sentRows : undefined', replace: 'undefined : undefined' }],
     why: 'the client gets the first rows twice',
     test: 'gateway/sql-threads.test.ts',
   },

@@ -25,7 +25,7 @@ export function observed(
     open: new Set<Connection>(),
     calls: 0,
   };
-  const numbers = { session: 0, reader: 0, writer: 0 };
+  const numbers = { session: 0, reader: 0 };
   const watch = (connection: Connection, use: ConnectionUse): Connection => {
     const name = `${use} ${++numbers[use]}`;
     if (use === 'reader') seen.open.add(connection);

@@ -130,7 +130,12 @@ function* readAsGateway(
   };
   const reads = service.followerReads;
   const proof = new FollowerProof({ reads, machine, replica, accepted: () => accepted });
-  const conditions = new AnswerConditions({ replica: replica as Replica, proof, task });
+  const conditions = new AnswerConditions({
+    connection: { takeDependency: () => 0 },
+    replica: replica as Replica,
+    proof,
+    task,
+  });
   if (!service.follows) throw DqliteError.of('notLeader');
   if (!conditions.proven) yield* conditions.untilProven();
   if (!service.follows) throw DqliteError.of('notLeader');

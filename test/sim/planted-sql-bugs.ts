@@ -6,7 +6,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/gateway/requests/execute.ts',
     patches: [
       {
-        find: '  if (!open.mayAnswer && !isEarly()) yield* conditions.untilMet();\n  session.reply',
+        find: '  if (!conditions.mayAnswer && !isEarly()) yield* conditions.untilMet();\n  session.reply',
         replace: '  session.reply',
       },
     ],
@@ -15,11 +15,11 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     within: 150,
   },
   'the gateway sends rows of a transaction before they are committed': {
-    file: 'src/gateway/requests/read.ts',
+    file: 'src/gateway/execution/streamed-reads.ts',
     patches: [
       {
-        find: "if (!open.mayAnswer) rest = { kind: 'waits', more };",
-        replace: "if (!open.mayAnswer && open.lost) rest = { kind: 'waits', more };",
+        find: 'if (!conditions.mayAnswer) return {',
+        replace: 'if (!conditions.mayAnswer && this.#context.isLost()) return {',
       },
     ],
     why: 'a client sees changes that are lost when the leader changes',
@@ -107,8 +107,8 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     step: 10,
   },
   'a long write does not look whether others have changed what it has read': {
-    file: 'src/gateway/writes/write-access.ts',
-    patches: [{ find: 'if (pages.has(page) || ++count', replace: 'if (++count' }],
+    file: 'src/gateway/execution/long-write.ts',
+    patches: [{ find: 'if (changed !== 0) {', replace: 'if (changed < 0) {' }],
     why: 'its pages replace those of the others, and rows are lost',
     // Few seeds meet this bug, and this one does. When the code changes, look for another one among the multiples of 10.
     step: 1280,

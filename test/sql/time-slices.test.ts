@@ -1,5 +1,10 @@
 import t from 'tap';
-import { TimeSlices, SlicedThread, sliceState, sliceWord } from '../../src/sql/thread/time-slices.ts';
+import {
+  SlicedThread,
+  sliceState,
+  sliceWord,
+  TimeSlices,
+} from '../../src/sql/thread/time-slices.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
 /** A statement that uses a processor whenever it may. */
@@ -55,7 +60,11 @@ t.test('where a processor is free, a statement never waits', (t) => {
     [1000, 1000],
   );
   const slices = () => statements.map(({ taker }) => taker.state);
-  t.same(slices(), [sliceState.giveWay, sliceState.giveWay], 'small requests need a processor, too');
+  t.same(
+    slices(),
+    [sliceState.giveWay, sliceState.giveWay],
+    'small requests need a processor, too',
+  );
   bench.hasRequests = false;
   bench.run(statements, 100);
   t.same(slices(), [sliceState.run, sliceState.run], 'but only while some come');

@@ -1,121 +1,116 @@
 import type { Timer } from '../../base/clock.ts';
 import { DqliteError } from '../../base/errors.ts';
-import type { BoundText } from '../../sql/thread/messages.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
-import type { Version } from '../../vfs/versions/version.ts';
-import type { OpenDatabase } from '../sessions/open-database.ts';
-import type { Session } from '../sessions/session.ts';
+import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Steps } from '../waiting/task.ts';
-import { accept, answerOf, resultOf, stateOf, type ThreadAnswer } from './thread-call.ts';
+import type { Stopped } from './attempt.ts';
+import type { ExecutionContext } from './context.ts';
+import type { ThreadAnswer, ThreadCall } from './thread-call.ts';
+import { longStatement, startOnThread } from './thread-call.ts';
 
 /*
- * A write that is too long for the main thread first runs while others write, so that they do not wait for it. At its end it takes the write
- * lock. If others have changed a page that it has touched, it runs again, and may have to keep the lock while it runs.
+ * A write that is too long for the main thread is optimistic: it first runs while others write, so that they do not wait for it. At its end
+ * it takes the write lock. If others have changed a page that it has touched, it runs again, and may have to keep the lock while it runs.
  */
 
 /** How often a write runs without the lock when others make the database larger, which changes its first page. */
 const mostAttempts = 3;
 
 /** A write that takes longer gets the lock: sooner or later others would change a page that it needs. */
-const longestBesideMs = 1000;
+const longestOptimisticMs = 1000;
 
-/** A write, and who wants it. */
 interface Write {
-  readonly session: Session;
-  readonly open: OpenDatabase;
-  readonly text: BoundText;
-  /** The client wants its rows. */
-  readonly rows: boolean;
+  readonly context: ExecutionContext;
+  readonly stopped: Stopped;
+  readonly wantsRows: boolean;
 }
 
 /** Runs a write on an SQL thread. It is no part of an explicit transaction, and the session has the write lock. */
 export function* writeOnThread(
-  session: Session,
-  open: OpenDatabase,
-  text: BoundText,
-  rows: boolean,
+  context: ExecutionContext,
+  stopped: Stopped,
+  wantsRows: boolean,
 ): Steps<ThreadAnswer> {
-  const write = { session, open, text, rows };
-  open.releaseLock();
+  const { writeAccess } = context;
+  writeAccess.settle();
   try {
-    return yield* open.writeAccess.inTurn(() => writeInTurn(write));
+    return yield* writeAccess.asOnlyLongWrite(() => writeLong({ context, stopped, wantsRows }));
   } finally {
-    open.releaseLock();
+    writeAccess.settle();
   }
 }
 
-function* writeInTurn(write: Write): Steps<ThreadAnswer> {
-  const { open } = write;
+function* writeLong(write: Write): Steps<ThreadAnswer> {
+  const { writeAccess } = write.context;
   for (let attempts = 0; attempts < mostAttempts; attempts++) {
-    open.releaseLock();
-    const answer = yield* writeBeside(write);
+    writeAccess.settle();
+    const answer = yield* writeOptimistically(write);
     if (answer === 'needs the lock') break;
     if (answer !== 'again') return answer;
   }
-  yield* open.writeAccess.take();
-  return yield* writeAlone(write);
+  yield* writeAccess.take();
+  const call = yield* start(write, false);
+  try {
+    return yield* call.answer();
+  } finally {
+    call.running.interrupt();
+  }
 }
 
-/** The session has the write lock. */
-function* writeAlone({ open, rows, session, text }: Write): Steps<ThreadAnswer> {
-  const state = yield* stateOf(session, open);
-  const running = open.threads.run(text, open.head, state, { kind: 'write', rows });
-  try {
-    return yield* answerOf(session, open, running);
-  } finally {
-    running.interrupt();
-  }
+function start({ context, stopped, wantsRows }: Write, isOptimistic: boolean): Steps<ThreadCall> {
+  const how = { kind: 'write', rows: wantsRows, isOptimistic, notesPages: isOptimistic } as const;
+  return startOnThread(context, (state) => ({
+    ...longStatement(context, stopped.text, context.database.head, how, stopped),
+    // The rollback of the stopped write has ended `defer_foreign_keys`.
+    state: { ...state, settings: stopped.preconditions?.settings ?? state.settings },
+  }));
 }
 
 /** Runs a write without the lock. When that was in vain, nothing has happened yet, and the result says what to do next. */
-function* writeBeside(write: Write): Steps<ThreadAnswer | 'again' | 'needs the lock'> {
-  const { open, session } = write;
-  const { rowsSent } = open;
-  const result = yield* resultBeside(write);
-  if (result === undefined) return 'needs the lock';
-  const { answer, version } = result;
-  const { written } = answer.done;
-  const changed =
-    written?.touched === undefined
-      ? 0
-      : yield* open.writeAccess.takeAfter(version, written.touched);
-  if (changed === 0) {
-    yield* accept(session, open, answer);
-    return answer;
+function* writeOptimistically(write: Write): Steps<ThreadAnswer | 'again' | 'needs the lock'> {
+  const { context } = write;
+  const { database, tally, writeAccess } = context;
+  const { rowsSent } = tally;
+  const call = yield* start(write, true);
+  const answer = yield* resultInTime(context, call);
+  if (answer === undefined) return 'needs the lock';
+  const { touched, written } = answer.done;
+  if (written !== undefined) {
+    yield* writeAccess.take();
+    const since = call.running.version.number;
+    const changed = new TouchedPages(touched).firstChangedIn(database.store, database.head, since);
+    if (changed !== 0) {
+      written.spill?.close();
+      tally.rowsSent = rowsSent;
+      // A session that writes to the same table will probably do it again.
+      return changed === 1 ? 'again' : 'needs the lock';
+    }
   }
-  written?.spill?.close();
-  open.rowsSent = rowsSent;
-  // Whoever writes to the same table will probably do it again.
-  return changed === 1 ? 'again' : 'needs the lock';
-}
-
-interface BesideResult {
-  readonly answer: ThreadAnswer;
-  /** What the write has read. */
-  readonly version: Version;
+  yield* call.accept(answer.done);
+  return answer;
 }
 
 /** Undefined: the write has taken long, and was stopped. */
-function* resultBeside(write: Write): Steps<BesideResult | undefined> {
-  const { open, rows, session, text } = write;
-  const counts = open.connection.counts();
-  const state = yield* stateOf(session, open);
-  const how = { kind: 'write', rows, isOptimistic: true } as const;
-  const running = open.threads.run(text, open.head, state, how);
-  const watch = new LockWatch(write, running);
+function* resultInTime(
+  context: ExecutionContext,
+  call: ThreadCall,
+): Steps<ThreadAnswer | undefined> {
+  const { conditions, connection, requester } = context;
+  const { running } = call;
+  const counts = connection.counts();
+  const watch = new LockWatch(context, running);
   try {
-    const answer = yield* resultOf(session, open, running);
-    return { answer, version: running.version };
+    return yield* call.result();
   } catch (error) {
     const hasStopped = watch.isLate && !running.running && error instanceof DqliteError;
-    if (!hasStopped || session.input.interrupted) throw error;
-    open.connection.setCounts(counts);
+    if (!hasStopped || requester.input.interrupted) throw error;
+    connection.setCounts(counts);
     return undefined;
   } finally {
     watch.cancel();
     running.interrupt();
     // A failure may come from a row that is not committed yet.
-    open.dependOn(running.version.number);
+    conditions.dependOn(running.version.number);
   }
 }
 
@@ -123,35 +118,32 @@ function* resultBeside(write: Write): Steps<BesideResult | undefined> {
 class LockWatch {
   /** The write was stopped. */
   isLate = false;
-  readonly #write: Write;
+  readonly #context: ExecutionContext;
   readonly #running: ThreadStatement;
   #timer: Timer;
 
-  constructor(write: Write, running: ThreadStatement) {
-    this.#write = write;
+  constructor(context: ExecutionContext, running: ThreadStatement) {
+    this.#context = context;
     this.#running = running;
-    this.#timer = this.#after(longestBesideMs);
+    this.#timer = context.clock.after(longestOptimisticMs, () => this.#look());
   }
 
   cancel(): void {
     this.#timer.cancel();
   }
 
-  #after(ms: number): Timer {
-    return this.#write.session.shared.clock.after(ms, () => this.#look());
-  }
-
   #look(): void {
-    const { beganAt, running } = this.#running;
+    const { clock, writeAccess } = this.#context;
+    const { beganAt, running, version } = this.#running;
     if (!running) return;
-    const now = this.#write.session.shared.clock.now();
+    const now = clock.now();
     // The time in which it waits for a thread does not count.
-    const leftMs = (beganAt ?? now) + longestBesideMs - now;
+    const leftMs = (beganAt ?? now) + longestOptimisticMs - now;
     if (leftMs > 0) {
-      this.#timer = this.#after(leftMs);
+      this.#timer = clock.after(leftMs, () => this.#look());
       return;
     }
-    if (this.#write.open.writeAccess.tryTakeEarly(this.#running.version)) return;
+    if (writeAccess.tryTakeEarly(version)) return;
     this.isLate = true;
     this.#running.interrupt();
   }

@@ -1,155 +1,217 @@
+import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { firstKeyword } from '../../base/sql-kinds.ts';
-import type { BoundText } from '../../sql/thread/messages.ts';
-import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
-import type { OpenDatabase } from '../sessions/open-database.ts';
-import type { Session } from '../sessions/session.ts';
-import type { ThreadRun } from '../sessions/thread-access.ts';
+import { noParameters } from '../../protocol/parameters.ts';
+import { outlastsTransaction } from '../../sql/connection-settings.ts';
+import type { ConnectionState } from '../../sql/connection-state.ts';
+import type { BoundText, Done, Ended, Taken } from '../../sql/thread/messages.ts';
+import type { LongStatement } from '../../sql/thread/sql-threads.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
-import { answerOf, nextMessage, sendRows, stateOf, type ThreadAnswer } from './thread-call.ts';
+import { admitElsewhere } from './admission.ts';
+import type { Answer, Stopped } from './attempt.ts';
+import { sent } from './attempt.ts';
+import type { ExecutionContext } from './context.ts';
+import type { MainThread } from './main-thread.ts';
+import type { ThreadAnswer, ThreadCall, ThreadRun } from './thread-call.ts';
+import { longStatement, startOnThread } from './thread-call.ts';
 
-/**
- * What the client wants of a statement. `stream`: its rows while they are made. `rows`: its rows when it has ended. `details`:
- * the statement does not run.
- */
-type Wanted = 'stream' | 'rows' | 'counts' | 'details';
+/** `stream`: the client wants the rows while they are made. `rows`: when the statement has ended. `details`: the statement does not run. */
+export type Wanted = 'stream' | 'rows' | 'counts' | 'details';
 
-/**
- * Moves the open explicit transaction to an SQL thread, because this statement is too long for the main thread. The thread runs
- * the transaction again up to the statement. Undefined: the rows are sent.
- * @throws DqliteError `notRepeated` when the transaction is lost on the way, or the failure of the statement
- */
-export function* moveTransaction(
-  session: Session,
-  open: OpenDatabase,
-  text: BoundText,
-  wanted: Wanted,
-): Steps<ThreadAnswer | undefined> {
-  const { sent } = open.threads;
-  const answer = yield* repeatOnThread(session, open, text);
-  if (wanted === 'details') return answer;
-  const how = { ...howFor(wanted), sent: wanted === 'stream' ? sent : undefined };
-  return yield* finish(session, open, open.threads.next(text, how), wanted);
-}
+/** An explicit transaction that has moved to an SQL thread. All its statements run there until it ends. */
+export class MovedTransaction {
+  readonly #context: ExecutionContext;
+  readonly #onEnded: () => void;
+  /** Undefined until the thread has got the transaction. */
+  #call: ThreadCall | undefined;
+  /** The version that the transaction sees. Undefined: it has read nothing yet, and will see the head. */
+  #version: Version | undefined;
+  /** The transaction had chosen its version before it moved. */
+  #hadVersion = false;
+  /** The thread has repeated the earlier statements. Until then a write that moves keeps its lock. */
+  #isRepeated = false;
 
-/**
- * The first half of a move: a thread repeats the transaction, and compiles the statement. The client's INTERRUPT is meant for
- * the statement alone, so it does not stop this half.
- */
-function* repeatOnThread(
-  session: Session,
-  open: OpenDatabase,
-  text: BoundText,
-): Steps<ThreadAnswer> {
-  const { connection, threads } = open;
-  const chosen = threads.version;
-  let unpin: (() => void) | undefined;
-  let running: ThreadStatement | undefined;
-  try {
-    // The main thread may have stopped a write before SQLite could compare the versions.
-    if (open.holdsLock) open.writeAccess.checkUnchanged(chosen);
-    const version = chosen ?? open.head;
-    unpin = open.pin(version);
-    open.rollBackHere();
-    const state = yield* stateOf(session, open);
-    running = threads.hold(text.sql, version, chosen !== undefined, state);
-    const done = yield* nextMessage(session, open, running, false);
-    if (done.type !== 'done') throw DqliteError.of('engineRestarted');
-    return { done, rows: undefined };
-  } catch (error) {
-    const isOpen = running === undefined ? !connection.autocommit : isHeld(running);
-    throw isOpen ? error : lostOnTheWay(open, error);
-  } finally {
-    unpin?.();
-    if (running !== undefined && isHeld(running)) threads.moves = false;
-    else if (connection.autocommit) open.releaseMoved();
-    else open.releaseLock();
+  constructor(context: ExecutionContext, onEnded: () => void) {
+    this.#context = context;
+    this.#onEnded = onEnded;
+  }
+
+  /**
+   * Moves the transaction: a thread repeats its statements, and describes the first one of `sql`. The client's INTERRUPT is meant for
+   * that statement alone, so it does not stop the repetition.
+   * @param chosen the version that the transaction sees, if it has chosen one
+   * @throws DqliteError `notRepeated` when the transaction is lost on the way, or the failure of the compiler
+   */
+  *repeat(here: MainThread, sql: Uint8Array, chosen: Version | undefined): Steps<Done> {
+    const context = this.#context;
+    const { conditions, connection, database, record, writeAccess } = context;
+    let pinned: Version | undefined;
+    try {
+      // The main thread may have stopped a write before SQLite could compare the versions.
+      if (writeAccess.holdsLock) writeAccess.checkUnchanged(chosen);
+      const version = chosen ?? database.head;
+      conditions.dependOn(version.number);
+      database.pin(version);
+      pinned = version;
+      here.rollBack(true);
+      const job = (state: ConnectionState): LongStatement => ({
+        ...longStatement(context, { sql, ...noParameters }, version, howFor('details')),
+        state,
+        transaction: record.buffer.texts,
+      });
+      this.#call = yield* startOnThread(context, job, (end) => this.#ran(end));
+      this.#version = version;
+      this.#hadVersion = chosen !== undefined;
+      record.movesEarly = false;
+      record.buffer.clear();
+      const done = yield* this.#call.next(false);
+      if (done.type !== 'done') throw DqliteError.of('engineRestarted');
+      return done;
+    } catch (error) {
+      throw this.#isHeld() || !connection.autocommit ? error : this.#lostOnTheWay(error);
+    } finally {
+      if (pinned !== undefined) database.unpin(pinned);
+      this.#isRepeated = true;
+      if (!this.#isHeld()) this.end();
+    }
+  }
+
+  /** Runs the statement for which the transaction has moved. */
+  resume(stopped: Stopped, wanted: Wanted): Steps<Answer> {
+    return this.#finish(this.#next(stopped.text, howFor(wanted), stopped), wanted);
+  }
+
+  /** Runs the first statement of a text, and sends or returns its rows. */
+  *query(text: BoundText): Steps<Answer> {
+    const wanted = (yield* this.#admit(text)) === 'reads' ? 'stream' : 'rows';
+    return yield* this.#finish(this.#next(text, howFor(wanted)), wanted);
+  }
+
+  /** Runs the first statement of a text, and with the write lock those that follow. Returns how far they have come. */
+  *execute(text: BoundText): Steps<Taken> {
+    yield* this.#admit(text);
+    const how = { ...howFor('counts'), goesOn: this.#context.writeAccess.holdsLock };
+    return (yield* this.#answer(this.#next(text, how), 'counts')).done.taken;
+  }
+
+  /** Describes the first statement of a text. */
+  *inspect(text: BoundText): Steps<Done> {
+    yield* admitElsewhere(this.#context, false, this.#version);
+    return (yield* this.#answer(this.#next(text, howFor('details')), 'details')).done;
+  }
+
+  /** The transaction has ended on the thread, or is rolled back now. */
+  end(): void {
+    const { connection, record, writeAccess } = this.#context;
+    this.abandon();
+    if (connection.autocommit) record.buffer.clear();
+    writeAccess.settle();
+  }
+
+  /** Frees the thread, without a call into the engine of the main thread. */
+  abandon(): void {
+    this.#call?.running.rollBack();
+    this.#call = undefined;
+    this.#onEnded();
+  }
+
+  /** The thread has the transaction, and is ready for its next statement. */
+  #isHeld(): boolean {
+    const running = this.#call?.running;
+    return running?.open === true && !running.unfinished;
+  }
+
+  *#admit(text: BoundText): Steps<Effect> {
+    const effect = effects.get(firstKeyword(text.sql)) ?? effectOf(yield* this.inspect(text));
+    yield* admitElsewhere(this.#context, effect === 'writes', this.#version);
+    return effect;
+  }
+
+  #next(text: BoundText, how: ThreadRun, stopped?: Stopped): ThreadCall {
+    const call = this.#call;
+    assert(call !== undefined, 'a thread holds the transaction');
+    this.#version ??= this.#context.database.head;
+    const job = longStatement(this.#context, text, this.#version, how, stopped);
+    call.running.next({ ...job, transaction: [] });
+    return call;
+  }
+
+  #ran({ hasVersion, open, settings, writing }: Ended): void {
+    const { connection, writeAccess } = this.#context;
+    if (!hasVersion && !this.#hadVersion) this.#version = undefined;
+    // The thread tells nothing when its transaction is rolled back, but the settings stay.
+    if (settings !== undefined) connection.applySettings(settings.filter(outlastsTransaction));
+    // While the transaction has not written, others may.
+    if (open && !writing && this.#isRepeated) writeAccess.keepLock(false);
+  }
+
+  #finish(call: ThreadCall, wanted: Wanted): Steps<Answer> {
+    return wanted === 'stream'
+      ? this.#guarded(call, this.#stream(call), true)
+      : this.#answer(call, wanted);
+  }
+
+  #answer(call: ThreadCall, wanted: Wanted): Steps<ThreadAnswer> {
+    return this.#guarded(call, call.answer(), wanted === 'details');
+  }
+
+  *#stream(call: ThreadCall): Steps<Answer> {
+    const { running } = call;
+    yield* call.sendRows();
+    // After an INTERRUPT: the next statement can only begin when this one has ended.
+    while (running.unfinished) {
+      try {
+        yield* call.next();
+      } catch (error) {
+        if (running.unfinished) throw error;
+      }
+    }
+    if (!running.open) {
+      this.#context.record.rolledBackBy = DqliteError.of(
+        'notRepeated',
+        'a query did not stop in time',
+      );
+    }
+    return sent;
+  }
+
+  /** Waits for a statement, and notices when the transaction ends with it. */
+  *#guarded<Result>(
+    { running }: ThreadCall,
+    steps: Steps<Result>,
+    onlyReads: boolean,
+  ): Steps<Result> {
+    try {
+      return yield* steps;
+    } catch (error) {
+      // When the session has stopped waiting, nobody knows what the statement has done to the transaction.
+      if (running.unfinished || (error instanceof DqliteError && error.code === 'notRepeated')) {
+        this.end();
+        throw this.#lostOnTheWay(error);
+      }
+      // A read never ends a transaction in SQLite. Here it does when it ends with its thread, and the client has to hear of that.
+      throw onlyReads && !running.open ? this.#lostOnTheWay(error) : error;
+    } finally {
+      if (!running.open) this.end();
+    }
+  }
+
+  /** The error for a client whose transaction is gone, although `cause` alone would let it think that only a statement has failed. */
+  #lostOnTheWay(cause: unknown): unknown {
+    const { isLost, record } = this.#context;
+    // These errors say that the client has to open the database again.
+    if (!(cause instanceof DqliteError) || isLost() || cause.code === 'engineRestarted')
+      return cause;
+    if (cause.code !== 'notRepeated') return DqliteError.of('notRepeated', cause.message);
+    record.movesEarly = true;
+    return cause;
   }
 }
 
-/** The thread has the transaction, and is ready for its next statement. */
-function isHeld({ open, unfinished }: ThreadStatement): boolean {
-  return open && !unfinished;
-}
-
-/** Runs a statement of a session whose transaction is on an SQL thread. Undefined: the rows are sent. */
-export function* runMoved(
-  session: Session,
-  open: OpenDatabase,
-  text: BoundText,
-  wantsRows: boolean,
-): Steps<ThreadAnswer | undefined> {
-  const effect =
-    effects.get(firstKeyword(text.sql)) ?? (yield* compiledEffect(session, open, text));
-  yield* open.beginMoved(effect === 'writes');
-  const rows = effect === 'reads' ? 'stream' : 'rows';
-  const wanted = wantsRows ? rows : 'counts';
-  const goesOn = wanted === 'counts' && open.holdsLock;
-  open.threads.forgetStart();
-  const running = open.threads.next(text, { ...howFor(wanted), goesOn });
-  return yield* finish(session, open, running, wanted);
-}
-
-/** Describes the first statement of a text to a session whose transaction is on an SQL thread. */
-export function* inspectMoved(
-  session: Session,
-  open: OpenDatabase,
-  text: BoundText,
-): Steps<ThreadAnswer | undefined> {
-  yield* open.beginMoved(false);
-  const running = open.threads.next(text, howFor('details'));
-  return yield* finish(session, open, running, 'details');
-}
-
-function howFor(wanted: Wanted): Pick<ThreadRun, 'kind' | 'rows'> {
+function howFor(wanted: Wanted): ThreadRun {
   const kinds = { stream: 'read', rows: 'write', counts: 'write', details: 'inspect' } as const;
   return { kind: kinds[wanted], rows: wanted === 'stream' || wanted === 'rows' };
-}
-
-function* finish(
-  session: Session,
-  open: OpenDatabase,
-  running: ThreadStatement,
-  wanted: Wanted,
-): Steps<ThreadAnswer | undefined> {
-  // A read never ends a transaction in SQLite. Here it does when it ends with its thread, and the client has to hear of that.
-  const onlyReads = wanted === 'stream' || wanted === 'details';
-  try {
-    if (wanted !== 'stream') return yield* answerOf(session, open, running);
-    yield* sendRows(session, open, running);
-    // After an INTERRUPT: the next statement can only begin when this one has ended.
-    while (running.unfinished) yield* untilNext(session, open, running);
-    if (!running.open)
-      open.rolledBackBy = DqliteError.of('notRepeated', 'a query did not stop in time');
-    return undefined;
-  } catch (error) {
-    // When the session has stopped waiting, nobody knows what the statement has done to the transaction.
-    if (running.unfinished || (error instanceof DqliteError && error.code === 'notRepeated')) {
-      open.releaseMoved();
-      throw lostOnTheWay(open, error);
-    }
-    throw onlyReads && !running.open ? lostOnTheWay(open, error) : error;
-  } finally {
-    if (!running.open) open.releaseMoved();
-  }
-}
-
-function* untilNext(session: Session, open: OpenDatabase, running: ThreadStatement): Steps {
-  try {
-    yield* nextMessage(session, open, running);
-  } catch (error) {
-    if (running.unfinished) throw error;
-  }
-}
-
-/** The error for a client whose transaction is gone, although `cause` alone would let it think that only a statement has failed. */
-function lostOnTheWay(open: OpenDatabase, cause: unknown): unknown {
-  // These errors say that the client has to open the database again.
-  if (!(cause instanceof DqliteError) || open.lost || cause.code === 'engineRestarted')
-    return cause;
-  if (cause.code !== 'notRepeated') return DqliteError.of('notRepeated', cause.message);
-  open.threads.movesEarly = true;
-  return cause;
 }
 
 /** `reads`: the statement has rows, and changes nothing. `writes`: it needs the write lock. `controls`: neither. */
@@ -170,9 +232,7 @@ const effects = new Map<string, Effect>([
   ['RELEASE', 'controls'],
 ]);
 
-/** Asks SQLite on the thread what the first statement of a text does. */
-function* compiledEffect(session: Session, open: OpenDatabase, text: BoundText): Steps<Effect> {
-  const details = (yield* inspectMoved(session, open, text))?.done.details;
+function effectOf({ details }: Done): Effect {
   if (details === undefined) throw DqliteError.of('engineRestarted');
   // PRAGMA optimize decides only while it runs whether it writes.
   if (!details.readOnly || details.analyzes) return 'writes';

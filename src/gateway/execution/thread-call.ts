@@ -1,170 +1,230 @@
-import { DqliteError, type ErrorName } from '../../base/errors.ts';
-import type { ConnectionState, InSteps } from '../../sql/engine.ts';
-import type { BoundText, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
-import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
+import { assert } from '../../base/assert.ts';
+import type { ErrorName } from '../../base/error-table.ts';
+import { DqliteError } from '../../base/errors.ts';
+import type { ConnectionState, InSteps } from '../../sql/connection-state.ts';
+import type { BoundText, Done, Ended, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
+import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
-import type { OpenDatabase } from '../sessions/open-database.ts';
-import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
+import type { Answer, Stopped } from './attempt.ts';
+import type { ExecutionContext, Requester } from './context.ts';
 import { ThreadDeadline } from './thread-deadline.ts';
 
 /** How a statement has ended on an SQL thread. */
-export type Done = Extract<FromSqlThread, { readonly type: 'done' }>;
-
-/** What a statement on an SQL thread has answered. The rows leave when everything is committed. */
-export interface ThreadAnswer {
+export interface ThreadAnswer extends Answer {
   readonly done: Done;
-  readonly rows: Uint8Array | undefined;
 }
 
-/** Sends the rows of a read from an SQL thread, behind those that the client has already. */
-export function* readOnThread(
-  session: Session,
-  open: OpenDatabase,
+/** How a statement runs on a thread. */
+export type ThreadRun = Pick<
+  LongStatement,
+  'kind' | 'rows' | 'goesOn' | 'isOptimistic' | 'notesPages'
+>;
+
+/** The job of a thread. @param stopped the run on the main thread, if there was one */
+export function longStatement(
+  context: ExecutionContext,
   text: BoundText,
   version: Version,
-): Steps {
-  const how = { kind: 'read', rows: true, sent: open.threads.sent } as const;
-  const state = yield* stateOf(session, open);
-  yield* sendRows(session, open, open.threads.run(text, version, state, how));
+  how: ThreadRun,
+  stopped?: Stopped,
+): LongStatement {
+  const { client, connection, database, format, limits } = context;
+  const sent = how.kind === 'read' ? stopped?.sentRows : undefined;
+  return {
+    ...how,
+    client,
+    // Copies: the main thread reuses the memory of requests.
+    sql: new Uint8Array(text.sql),
+    types: new Uint8Array(text.types),
+    values: new Uint8Array(text.values),
+    database,
+    version,
+    transaction: undefined,
+    readOnlyFor: connection.readOnlyFor,
+    state: undefined,
+    counts: stopped?.preconditions?.counts ?? connection.counts(),
+    sent,
+    seed: sent === undefined ? undefined : stopped?.preconditions?.seed,
+    format,
+    maxRowsBytes: limits.maxReturningBytes,
+  };
 }
 
-/** Describes the first statement of a text that is too long for the main thread. No transaction is open. */
-export function* inspectOnThread(
-  session: Session,
-  open: OpenDatabase,
-  text: BoundText,
-): Steps<ThreadAnswer> {
-  const state = yield* stateOf(session, open);
-  const { head } = open;
-  const running = open.threads.run(text, head, state, { kind: 'inspect', rows: false });
+/**
+ * Gives a statement to a thread, with a copy of what the client has made of its SQL connection.
+ * @param job is called when the copy is ready, which takes several turns for large temporary tables
+ */
+export function* startOnThread(
+  context: ExecutionContext,
+  job: (state: ConnectionState) => LongStatement,
+  onEnd?: (end: Ended) => void,
+): Steps<ThreadCall> {
+  const { connection, requester, sqlThreads } = context;
+  assert(sqlThreads !== undefined, 'only statements that can move do');
+  const state = yield* inTurns(requester, connection.readState(), 'notLeader');
+  return new ThreadCall(context, sqlThreads.run(job(state)), onEnd);
+}
+
+/** Sends the rows of a read from a thread, behind those that the client has already. */
+export function* readOnThread(
+  context: ExecutionContext,
+  stopped: Stopped,
+  version: Version,
+): Steps {
+  const { conditions, connection, database } = context;
+  const { touched } = connection;
+  const how = { kind: 'read', rows: true, notesPages: touched !== undefined } as const;
+  let done: Done | undefined;
+  conditions.dependOn(version.number);
+  database.pin(version);
   try {
-    // Only a client that is told about the schema has to wait until it is committed.
-    open.dependOn(head.number);
-    return yield* answerOf(session, open, running);
+    const call = yield* startOnThread(context, (state) => ({
+      ...longStatement(context, stopped.text, version, how, stopped),
+      state,
+    }));
+    done = yield* call.sendRows();
   } finally {
-    running.interrupt();
+    database.unpin(version);
+    touched?.addAll(done?.touched);
   }
 }
 
-/** What the client has made of its SQL connection. Large temporary tables take several turns. */
-export function stateOf(session: Session, open: OpenDatabase): Steps<ConnectionState> {
-  return inTurns(session, open.connection.readState(), 'notLeader');
+/** Describes the first statement of a text that is too long for the main thread. No transaction is open. */
+export function* inspectOnThread(context: ExecutionContext, text: BoundText): Steps<ThreadAnswer> {
+  const how = { kind: 'inspect', rows: false } as const;
+  const call = yield* startOnThread(context, (state) => ({
+    ...longStatement(context, text, context.database.head, how),
+    state,
+  }));
+  try {
+    // Only a client that is told about the schema has to wait until it is committed.
+    context.conditions.dependOn(call.running.version.number);
+    return yield* call.answer();
+  } finally {
+    call.running.interrupt();
+  }
+}
+
+/** The main thread's end of a statement on an SQL thread, or of the statements of a transaction there. */
+export class ThreadCall {
+  readonly running: ThreadStatement;
+  readonly #context: ExecutionContext;
+  readonly #onEnd: ((end: Ended) => void) | undefined;
+
+  /** @param onEnd hears of the end of each statement, before a failure is thrown */
+  constructor(context: ExecutionContext, running: ThreadStatement, onEnd?: (end: Ended) => void) {
+    this.#context = context;
+    this.running = running;
+    this.#onEnd = onEnd;
+  }
+
+  /** The answer of a statement that sends no rows before its end. Publishes what it has committed. */
+  *answer(): Steps<ThreadAnswer> {
+    const answer = yield* this.result();
+    yield* this.accept(answer.done);
+    return answer;
+  }
+
+  /** The same, but nothing is published before the call of `accept`. */
+  *result(): Steps<ThreadAnswer> {
+    let rows: Uint8Array | undefined;
+    let message = yield* this.next();
+    if (message.type === 'rows') {
+      rows = message.bytes;
+      this.#context.tally.rowsSent += message.rowCount;
+      message = yield* this.next();
+    }
+    if (message.type !== 'done') throw DqliteError.of('engineRestarted');
+    return { done: message, isSent: false, rows };
+  }
+
+  /** Publishes what a statement has committed, and takes over what it has made of the session. */
+  *accept(done: Done): Steps {
+    const { commits, connection, requester } = this.#context;
+    yield* commits.takeOver(done);
+    const { failure, state } = done;
+    // The statement is committed by now.
+    if (state !== undefined)
+      yield* inTurns(requester, connection.writeState(state), 'leadershipLost');
+    if (failure !== undefined) throw this.#errorOf(failure);
+  }
+
+  /** Sends the rows of a statement while the thread makes them. Undefined: the client has wanted no more. */
+  *sendRows(): Steps<Done | undefined> {
+    const { conditions, requester, tally } = this.#context;
+    try {
+      for (;;) {
+        const message = yield* this.next();
+        if (message.type !== 'rows') return message;
+        tally.rowsSent += message.rowCount;
+        if (!conditions.mayAnswer) yield* conditions.untilMet();
+        requester.answers.send(message.bytes);
+        yield* requester.sendSlice('interrupted');
+        if (requester.input.interrupted) return undefined;
+        this.running.more();
+      }
+    } catch (error) {
+      // A client that has sent an INTERRUPT expects the answer to that, and no failure.
+      if (!requester.input.interrupted) throw error;
+      return undefined;
+    } finally {
+      this.running.interrupt();
+    }
+  }
+
+  /**
+   * The next message of the thread.
+   * @param heedsClient the client's INTERRUPT stops the statement. An operator always can
+   * @throws DqliteError the failure of the statement, or `notLeader`
+   */
+  *next(heedsClient = true): Steps<Exclude<FromSqlThread, { type: 'failed' }>> {
+    const { clock, connection, limits, requester } = this.#context;
+    const { running } = this;
+    // An INTERRUPT may have come while the main thread ran the statement. Before `take`: a statement that has no thread yet fails
+    // at once, and nobody would end a wait that begins after that.
+    if (heedsClient && requester.input.interrupted) running.interrupt();
+    let message = running.take();
+    while (message === undefined) {
+      requester.onInterrupt = () => {
+        if (heedsClient || !requester.input.interrupted) running.interrupt();
+      };
+      const deadline = new ThreadDeadline(clock, limits.statementTimeoutMs, running);
+      try {
+        yield* requester.task.pause((waiter) => running.wait(waiter), 'notLeader');
+      } finally {
+        requester.onInterrupt = undefined;
+        deadline.cancel();
+      }
+      message = running.take();
+    }
+    if (message.type !== 'rows') this.#onEnd?.(message);
+    if (message.type !== 'failed') return message;
+    const error = this.#errorOf(message);
+    if (message.counts !== undefined) connection.setCounts(message.counts);
+    throw running.stoppedBy === undefined ? error : DqliteError.of(running.stoppedBy);
+  }
+
+  /** The error of a statement on a thread. A script has come as far as that statement. */
+  #errorOf({ code, message, position, taken, wire }: Reason): DqliteError {
+    const { replies } = this.#context.requester;
+    if (replies.ranBytes !== undefined) replies.ranBytes += taken;
+    return DqliteError.restored(code, wire, message, position);
+  }
 }
 
 function* inTurns<Result>(
-  session: Session,
+  requester: Requester,
   work: InSteps<Result>,
   ifLost: ErrorName,
 ): Steps<Result> {
   try {
     for (;;) {
-      const part = work.next();
-      if (part.done === true) return part.value;
-      yield* session.letOthersRun(ifLost);
+      const step = work.next();
+      if (step.done === true) return step.value;
+      yield* requester.letOthersRun(ifLost);
     }
   } finally {
     work.return(undefined as never);
   }
-}
-
-/** The answer of a statement that sends no rows before its end. Publishes what it has committed. */
-export function* answerOf(
-  session: Session,
-  open: OpenDatabase,
-  running: ThreadStatement,
-): Steps<ThreadAnswer> {
-  const answer = yield* resultOf(session, open, running);
-  yield* accept(session, open, answer);
-  return answer;
-}
-
-/** The same, but nothing is published before the call of `accept`. */
-export function* resultOf(
-  session: Session,
-  open: OpenDatabase,
-  running: ThreadStatement,
-): Steps<ThreadAnswer> {
-  let rows: Uint8Array | undefined;
-  let message = yield* nextMessage(session, open, running);
-  if (message.type === 'rows') {
-    rows = message.bytes;
-    open.rowsSent += message.rowCount;
-    message = yield* nextMessage(session, open, running);
-  }
-  if (message.type !== 'done') throw DqliteError.of('engineRestarted');
-  return { done: message, rows };
-}
-
-/** Publishes what a statement has committed, and takes over what it has made of the session. */
-export function* accept(session: Session, open: OpenDatabase, { done }: ThreadAnswer): Steps {
-  yield* open.takeOver(done);
-  const { failure, state } = done;
-  // The statement is committed by now.
-  if (state !== undefined)
-    yield* inTurns(session, open.connection.writeState(state), 'leadershipLost');
-  if (failure !== undefined) throw errorOf(session, failure);
-}
-
-/** Sends the rows of a statement while the thread makes them, until the client wants no more. */
-export function* sendRows(session: Session, open: OpenDatabase, running: ThreadStatement): Steps {
-  try {
-    for (;;) {
-      const message = yield* nextMessage(session, open, running);
-      if (message.type !== 'rows') return;
-      open.rowsSent += message.rowCount;
-      if (!open.mayAnswer) yield* open.conditions.untilMet();
-      session.answers.send(message.bytes);
-      yield* session.sendPart('interrupted');
-      if (session.input.interrupted) return;
-      running.more();
-    }
-  } catch (error) {
-    // The client has sent an INTERRUPT. It expects the answer to that, and no failure.
-    if (!session.input.interrupted) throw error;
-  } finally {
-    running.interrupt();
-  }
-}
-
-/**
- * The next message of the thread.
- * @param heedsClient the client's INTERRUPT stops the statement. An operator always can
- * @throws DqliteError the failure of the statement, or `notLeader`
- */
-export function* nextMessage(
-  session: Session,
-  open: OpenDatabase,
-  running: ThreadStatement,
-  heedsClient = true,
-): Steps<FromSqlThread> {
-  const { clock, limits } = session.shared;
-  // An INTERRUPT may have come while the main thread ran the statement. Before `take`: a statement that has no thread yet fails
-  // at once, and nobody would end a wait that begins after that.
-  if (heedsClient && session.input.interrupted) running.interrupt();
-  let message = running.take();
-  while (message === undefined) {
-    session.onInterrupt = () => {
-      if (heedsClient || !session.input.interrupted) running.interrupt();
-    };
-    const deadline = new ThreadDeadline(clock, limits.statementTimeoutMs, running);
-    try {
-      yield* session.task.pause((waiter) => running.wait(waiter), 'notLeader');
-    } finally {
-      session.onInterrupt = undefined;
-      deadline.cancel();
-    }
-    message = running.take();
-  }
-  if (message.type !== 'rows') open.ranThere(message);
-  if (message.type !== 'failed') return message;
-  const error = errorOf(session, message);
-  if (message.counts !== undefined) open.connection.setCounts(message.counts);
-  throw running.stoppedBy === undefined ? error : DqliteError.of(running.stoppedBy);
-}
-
-/** The error of a statement on a thread. A script has come as far as that statement. */
-function errorOf(session: Session, { code, message, position, taken, wire }: Reason): DqliteError {
-  if (session.ranBytes !== undefined) session.ranBytes += taken;
-  return DqliteError.restored(code, wire, message, position);
 }

@@ -45,8 +45,6 @@ export interface SessionLimits {
   readonly maxReadConnections: number;
   /** Statements that a read connection keeps compiled. */
   readonly maxCachedStatementsPerReadConnection: number;
-  /** Statements that the write connection of a database keeps compiled. 0: each session writes on its own SQL connection. */
-  readonly maxCachedStatementsPerWriteConnection: number;
   /** A longer text is not kept compiled, and runs on the session's own connection. */
   readonly maxCachedTextBytes: number;
   /** A compiled statement that takes more memory is not kept. A short text can need much, because of views. */
@@ -82,7 +80,6 @@ export const defaultSessionLimits: SessionLimits = {
   maxReadConnectionsPerDatabase: 4,
   maxReadConnections: 64,
   maxCachedStatementsPerReadConnection: 256,
-  maxCachedStatementsPerWriteConnection: 256,
   maxCachedTextBytes: 1000,
   maxCachedStatementBytes: 128 * 1024,
   maxReturningBytes: 16 * 1024 * 1024,

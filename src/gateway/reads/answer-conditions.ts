@@ -1,9 +1,11 @@
 import type { Replica } from '../../replica/replica.ts';
+import type { Connection } from '../../sql/engine.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { ReadProof } from './read-proof.ts';
 
-/** What the conditions of one session are checked with. */
+/** The dependencies of `AnswerConditions`. */
 export interface AnswerConditionsDependencies {
+  readonly connection: Pick<Connection, 'takeDependency'>;
   readonly replica: Replica;
   readonly proof: ReadProof;
   readonly task: Task;
@@ -31,7 +33,7 @@ export class AnswerConditions {
     this.#deps = deps;
   }
 
-  /** A new request begins. When its transaction has read before, it sees the same version, for which one proof is enough. */
+  /** Resets the state of a request. A transaction reads one version, so leadership is checked once for it. */
   reset(inTransaction: boolean): void {
     this.#hasRead = inTransaction && (this.#hasRead || this.#version > 0);
     this.#version = 0;
@@ -43,6 +45,11 @@ export class AnswerConditions {
   /** The answer shows something of this version. */
   dependOn(version: number): void {
     if (version > this.#version) this.#version = version;
+  }
+
+  /** The number of the newest version that the answer shows. 0: none. */
+  get shownVersion(): number {
+    return this.#version;
   }
 
   /** The request has written this version. Its commit proves leadership, too: it was proposed after the request began. */
@@ -86,6 +93,12 @@ export class AnswerConditions {
   /** The answer may leave now. */
   get met(): boolean {
     return this.#proven && this.committed && this.#deps.proof.mayShow(this.#version);
+  }
+
+  /** The same, with what the session's own connection has read since the last call. When false, wait with `untilMet`. */
+  get mayAnswer(): boolean {
+    this.dependOn(this.#deps.connection.takeDependency());
+    return this.met;
   }
 
   /** Waits until the answer may leave. @throws DqliteError `leadershipLost`, `notLeader` */

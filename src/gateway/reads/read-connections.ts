@@ -143,7 +143,7 @@ export class ReadConnections {
     let statement: Statement | undefined;
     try {
       const prepared = connection.prepare(sql);
-      // See OpenDatabase.compile.
+      // See Executor.compile.
       connection.takeDependency();
       if (isBlankFrom(sql, prepared.tail)) statement = prepared.statement;
       else prepared.statement?.finalize();

@@ -109,7 +109,7 @@ export function page(session: Session, { filename, format, number }: RequestOf<'
 
 export function weight(session: Session, request: RequestOf<'weight'>): undefined {
   session.shared.weight = request.weight;
-  session.audit('cluster changed', request);
+  session.login.audit('cluster changed', request);
   session.reply({ kind: 'empty', unused: 0n });
 }
 
@@ -143,7 +143,7 @@ export function* transfer(session: Session, { id }: RequestOf<'transfer'>): Step
   mustLead(session);
   const to = id === 0n ? undefined : serverId(id);
   yield* session.task.pause((task) => waitForPromise(consensus.transfer(to), task), undefined);
-  session.audit('cluster changed', { kind: 'transfer', id });
+  session.login.audit('cluster changed', { kind: 'transfer', id });
   session.reply({ kind: 'empty', unused: 0n });
 }
 
@@ -156,7 +156,7 @@ export function* change(session: Session, wanted: Change): Steps {
   // A server that does not know large transactions could join while one begins.
   if (wanted.kind === 'add' || wanted.kind === 'replace') machine.holdParts();
   yield* session.task.pause((task) => waitForPromise(consensus.change(wanted), task), undefined);
-  session.audit('cluster changed', { ...wanted });
+  session.login.audit('cluster changed', { ...wanted });
   session.reply({ kind: 'empty', unused: 0n });
 }
 

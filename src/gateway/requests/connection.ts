@@ -5,6 +5,7 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import { parseGrant } from '../ports/grant.ts';
 import type { Session } from '../sessions/session.ts';
+import type { SessionLogin } from '../sessions/session-login.ts';
 import { ToldState } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
 
@@ -17,7 +18,7 @@ export function client(session: Session, _request: RequestOf<'client'>): undefin
 
 /** Another server sends the requests of its own users, for example of those who speak HTTP. */
 export function actFor(session: Session, { user }: RequestOf<'actFor'>): undefined {
-  session.actFor(session.shared.identify(user));
+  loginOf(session).actFor(session.shared.identify(user));
   session.reply({ kind: 'empty', unused: 0n });
 }
 
@@ -25,13 +26,19 @@ export function actForToken(session: Session, request: RequestOf<'actForToken'>)
   const grant = parseGrant(request.grant);
   const identity = grant && session.shared.identifyGrant?.(grant);
   if (identity === undefined) throw DqliteError.of('wrongToken', 'its rights cannot be read');
-  session.actFor(identity);
+  loginOf(session).actFor(identity);
   session.reply({ kind: 'empty', unused: 0n });
 }
 
 export function* logIn(session: Session, { user, password }: RequestOf<'logIn'>): Steps {
-  yield* session.logIn({ user, password });
+  yield* loginOf(session).logIn({ user, password }, session.task);
   session.reply({ kind: 'empty', unused: 0n });
+}
+
+/** A client can only become somebody else before it opens a database. @throws DqliteError `alreadyOpen` */
+function loginOf({ login, open }: Session): SessionLogin {
+  if (open !== undefined) throw DqliteError.of('alreadyOpen');
+  return login;
 }
 
 /** An INTERRUPT without a query under way. A query under way looks for the INTERRUPT itself, and ends. */
@@ -53,7 +60,7 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   session.openDatabase(filename, { follows, format });
   const isDescribed = format === 'described';
   const tellsState = isDescribed && (flags & openFlag.toldState) !== 0n;
-  session.toldState = tellsState ? new ToldState() : undefined;
+  session.replies.toldState = tellsState ? new ToldState() : undefined;
   const described =
     (isDescribed ? heededFlag.describedRows : 0) | (tellsState ? heededFlag.toldState : 0);
   session.reply({ kind: 'database', database: 0, described });

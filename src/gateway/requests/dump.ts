@@ -78,7 +78,7 @@ function* sendPages(session: Session, image: Image, digest: PagesDigest | undefi
     sent = session.answers.send(slice) ? slice : undefined;
     first += slice.length / pageBytes;
     usedMs += clock.now() - beganAt;
-    yield* session.sendPart(undefined);
+    yield* session.sendSlice(undefined);
     if (times.phases.running > servedMs) busyUntil = beganAt + busyForMs;
     servedMs = times.phases.running;
     const restMs = usedMs * (beganAt < busyUntil ? restFactor.busy : restFactor.idle);

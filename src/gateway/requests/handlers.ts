@@ -33,7 +33,7 @@ import { exec, execSql } from './execute.ts';
 import { join } from './join.ts';
 import { list } from './list.ts';
 import { load } from './load.ts';
-import { query, querySql } from './query.ts';
+import { query } from './query.ts';
 import { inspect, run, setCounts } from './run.ts';
 import { script } from './script.ts';
 import { changeSetting, settings } from './settings.ts';
@@ -61,7 +61,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   finalize,
   execSql,
   script,
-  querySql,
+  querySql: query,
   interrupt,
   run,
   inspect,

@@ -8,7 +8,7 @@ import { waitForTurn } from '../waiting/waits.ts';
 
 const formatWithTables = 2n;
 
-/** Other sessions have their turn after this time. */
+/** Other sessions run after this time. */
 const timeSliceMs = 2;
 
 /** Lists the databases with committed content. */

@@ -46,7 +46,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
     if (!goesOn) arriving.release();
     if (!goesOn) session.arriving = undefined;
   }
-  if (!open.mayAnswer) yield* open.conditions.untilMet();
+  if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
   session.reply(answer);
 }
 
@@ -77,14 +77,11 @@ function* replace(
   onlyNew: boolean,
 ): Steps {
   const replica = replicaOf(session, open);
-  try {
-    yield* open.beginMoved(true);
+  yield* open.executor.replaceContent(() => {
     if (onlyNew && replica.written) throw DqliteError.of('databaseExists');
-    yield* open.publish(publishContent(replica.database, content.complete()));
-    content.published();
-  } finally {
-    open.releaseLock();
-  }
+    return publishContent(replica.database, content.complete());
+  });
+  content.published();
 }
 
 function replicaOf({ shared }: Session, { name }: OpenDatabase): Replica {

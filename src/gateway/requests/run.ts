@@ -3,8 +3,7 @@ import { detailsOf } from '../../sql/remote-statement.ts';
 import type { Session } from '../sessions/session.ts';
 import { stateOf } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
-import { compileFirst } from './compile.ts';
-import { querySql } from './query.ts';
+import { query } from './query.ts';
 
 /** Runs a text with one statement, and answers with its rows and its counts, and with what the session holds afterwards. */
 export function* run(session: Session, request: RequestOf<'run'>): Steps {
@@ -12,11 +11,11 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
   const open = session.databaseForSql(request.database);
   const { connection } = open;
   const before = connection.counts().totalChanges;
-  const steps = querySql(session, { ...request, kind: 'querySql', schema: 1 });
+  const steps = query(session, { ...request, kind: 'querySql', schema: 1 });
   if (steps !== undefined) yield* steps;
   const counts = connection.counts();
   const { changes, lastInsertRowid, totalChanges } = counts;
-  session.tellState(counts);
+  session.replies.tellState(open, counts);
   session.reply({
     kind: 'ran',
     lastInsertId: lastInsertRowid,
@@ -30,7 +29,7 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
 export function setCounts(session: Session, counts: RequestOf<'setCounts'>): undefined {
   // A session that has lost its database says so with the next statement.
   session.open?.connection.setCounts(counts);
-  if (session.toldState !== undefined) session.toldState.counts = counts;
+  if (session.replies.toldState !== undefined) session.replies.toldState.counts = counts;
   session.reply({ kind: 'empty', unused: 0n });
 }
 
@@ -38,15 +37,15 @@ export function setCounts(session: Session, counts: RequestOf<'setCounts'>): und
 export function* inspect(session: Session, { database, sql }: RequestOf<'inspect'>): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.databaseForSql(database);
-  const { statement, tail } = yield* compileFirst(session, open, sql, 'describe');
+  const { statement, tail } = yield* open.statements.compileFirst(sql, 'describe');
   const { explains, parameterNames, readOnly, ...details } = detailsOf(statement);
   const parameters = parameterNames.map((name) => name ?? '');
   const columns = details.columns.map(({ name, declaredType = '' }) => ({ name, declaredType }));
   statement.finalize();
   // The schema may come from a transaction that is not committed yet.
-  if (!open.mayAnswer) yield* open.conditions.untilMet();
+  if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
   // SQLite makes most settings when it compiles them.
-  session.tellState();
+  session.replies.tellState(open);
   const flags = { readOnly: readOnly ? 1 : 0, explains: explains ? 1 : 0 };
   session.reply({ kind: 'statementDetails', tail, ...flags, parameters, columns });
 }

@@ -35,7 +35,7 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
     yield* session.task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
   }
   const database = textOfName(filename);
-  session.audit('cluster changed', { kind: 'setting', database, setting: name, value });
+  session.login.audit('cluster changed', { kind: 'setting', database, setting: name, value });
   tell(session, filename);
 }
 

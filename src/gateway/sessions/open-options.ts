@@ -1,6 +1,6 @@
 import type { RowFormat } from '../../protocol/row-writer.ts';
+import type { Requester } from '../execution/context.ts';
 import type { Freshness } from '../ports/freshness.ts';
-import type { Task } from '../waiting/task.ts';
 import type { RequestTrace } from './request-trace.ts';
 
 /** How a session opens a database. */
@@ -18,6 +18,6 @@ export interface OpenOptions {
   readonly follows: boolean;
   /** How new the data must be that the client reads on a server that follows. */
   readonly accepted: () => Freshness;
-  readonly task: Task;
+  readonly requester: Requester;
   readonly trace: RequestTrace | undefined;
 }

@@ -8,6 +8,7 @@ import type { Request } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Value } from '../../protocol/values.ts';
 import type { Engine, Statement } from '../../sql/engine.ts';
+import type { Tally } from '../execution/context.ts';
 import { shortened } from '../statements/shortened.ts';
 import type { WaitTrace } from '../waiting/task.ts';
 
@@ -18,9 +19,8 @@ const maxValueLength = 100;
 export interface TracedDatabase {
   readonly name: string;
   readonly engine: Engine;
-  readonly prepared: { find(id: number): Statement | undefined };
-  /** Rows that the present request has sent. */
-  readonly rowsSent: number;
+  readonly statements: { readonly prepared: { find(id: number): Statement | undefined } };
+  readonly tally: Tally;
 }
 
 /** What a request trace is made of. */
@@ -139,7 +139,7 @@ export class RequestTrace implements WaitTrace {
     const { requests } = this.#trace;
     if (requests === undefined) return;
     const duration = milliseconds(this.#clock.now() - this.#arrivedAt);
-    const rows = this.#reads ? counted(open?.rowsSent ?? 0, 'row') : 'done';
+    const rows = this.#reads ? counted(open?.tally.rowsSent ?? 0, 'row') : 'done';
     const answer = this.#answer;
     const text = answer === undefined || answer.kind === 'rows' ? rows : describeFields(answer);
     requests(`${this.name}: answered after ${duration}: ${text}`);
@@ -150,7 +150,7 @@ export class RequestTrace implements WaitTrace {
       'sql' in request
         ? request.sql
         : 'parameters' in request
-          ? open?.prepared.find(request.statement)?.sql
+          ? open?.statements.prepared.find(request.statement)?.sql
           : undefined;
     if (sql === undefined) return describeFields(request);
     const database = open === undefined ? '' : ` on ${textOfName(open.name)}`;

@@ -113,8 +113,8 @@ export class RequestWatch {
   }
 }
 
-function count(times: RequestTimes, { use, writes }: OpenDatabase, durationMs: number): void {
-  if (writes) {
+function count(times: RequestTimes, { tally, use }: OpenDatabase, durationMs: number): void {
+  if (tally.writes) {
     times.writes.add(durationMs);
     use.writes++;
   } else {
@@ -136,7 +136,7 @@ function isSql(request: Request): request is SqlRequest {
 function rowsOf({ kind }: SqlRequest, open: OpenDatabase | undefined): number | undefined {
   if (open === undefined) return undefined;
   const reads = kind === 'query' || kind === 'querySql' || kind === 'run';
-  return reads ? open.rowsSent : Number(open.connection.changes());
+  return reads ? open.tally.rowsSent : Number(open.connection.changes());
 }
 
 function textOf(
@@ -144,6 +144,7 @@ function textOf(
   open: OpenDatabase | undefined,
   maxBytes: number,
 ): string | undefined {
-  const sql = 'sql' in request ? request.sql : open?.prepared.find(request.statement)?.sql;
+  const sql =
+    'sql' in request ? request.sql : open?.statements.prepared.find(request.statement)?.sql;
   return sql && shortened(sql, maxBytes);
 }

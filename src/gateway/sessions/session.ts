@@ -5,21 +5,19 @@ import { textOfName } from '../../protocol/kinds.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
 import type { Response } from '../../protocol/responses.ts';
 import type { Writer } from '../../protocol/words.ts';
-import { type Counts, EngineBroken } from '../../sql/engine.ts';
+import type { Requester } from '../execution/context.ts';
 import {
-  type AuditEvent,
   checkDatabase,
   checkRequest,
   concernsOpenDatabase,
   type Identity,
-  type Login,
   readerOf,
 } from '../ports/access.ts';
 import { newest } from '../ports/freshness.ts';
 import type { Output } from '../ports/output.ts';
 import type { Interruption } from '../ports/session-status.ts';
 import { type Steps, Task } from '../waiting/task.ts';
-import { waitForPromise, waitForTurn } from '../waiting/waits.ts';
+import { waitForTurn } from '../waiting/waits.ts';
 import { Answers } from './answers.ts';
 import { type MemoryHolder, MemoryShare } from './client-memory.ts';
 import { Input } from './input.ts';
@@ -27,8 +25,9 @@ import type { NewContent } from './new-content.ts';
 import { OpenDatabase } from './open-database.ts';
 import type { OpenOptions } from './open-options.ts';
 import { PhaseClock } from './phase-clock.ts';
+import { errorOf, Replies } from './replies.ts';
 import type { RequestTrace } from './request-trace.ts';
-import { stateOf, type ToldState } from './session-state.ts';
+import { SessionLogin } from './session-login.ts';
 import type { Shared } from './shared.ts';
 import { TransactionWatch } from './transaction-watch.ts';
 
@@ -48,10 +47,12 @@ export interface Client {
 }
 
 /** What this server keeps for one client, and what request handlers use of it. */
-export class Session implements MemoryHolder {
+export class Session implements MemoryHolder, Requester {
   readonly shared: Shared;
   readonly input: Input;
   readonly answers: Answers;
+  readonly replies: Replies;
+  readonly login: SessionLogin;
   readonly task: Task;
   readonly memory: MemoryShare;
   readonly phases: PhaseClock;
@@ -60,21 +61,14 @@ export class Session implements MemoryHolder {
   onInterrupt: (() => void) | undefined;
   /** How new the data must be that the client reads here while this server follows. */
   accepted = newest;
-  /** Undefined: the client has not asked for `sessionState`. */
-  toldState: ToldState | undefined;
   /** Memory of the request under way, when it had to wait. */
   requestBytes = 0;
-  /** How many bytes of the script under way have run. Undefined: the request is no script. */
-  ranBytes: number | undefined;
   /** The SQLite file that the client is sending. */
   arriving: NewContent | undefined;
   readonly #events: SessionEvents;
   readonly #output: Output;
   readonly #transactionWatch: TransactionWatch;
-  #identity: Identity;
   #database: OpenDatabase | undefined;
-  /** The client has asked for `describedRows`. It stays so when the database is lost. */
-  #describes = false;
   #ended = false;
 
   constructor(
@@ -85,12 +79,13 @@ export class Session implements MemoryHolder {
   ) {
     const { clock, limits } = shared;
     this.shared = shared;
-    this.#identity = identity;
+    this.login = new SessionLogin(shared, output, identity);
     this.trace = trace;
     this.#events = events;
     this.#output = output;
     this.input = new Input(output, limits);
     this.answers = new Answers(output, clock, limits);
+    this.replies = new Replies(this.answers, trace);
     this.phases = new PhaseClock(clock, trace);
     this.task = new Task(() => events.requestEnded(), this.phases);
     this.memory = new MemoryShare(shared.clientMemory);
@@ -104,28 +99,7 @@ export class Session implements MemoryHolder {
 
   /** Who the client is. */
   get identity(): Identity {
-    return this.#identity;
-  }
-
-  /** The client is another server, and sends the requests of this user from now on. @throws DqliteError `alreadyOpen` */
-  actFor(user: Identity): void {
-    if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
-    this.#identity = user;
-  }
-
-  /**
-   * The client is this user from now on. A client that may do everything stays who it is, unless it shows a token.
-   * @throws DqliteError `alreadyOpen`, `wrongLogin`, `wrongToken`, `tooManyLogins`
-   */
-  *logIn(login: Login): Steps {
-    if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
-    const { logIn } = this.shared;
-    if (this.#identity.rights === undefined && login.user !== '') return;
-    if (logIn === undefined) throw DqliteError.of('wrongLogin');
-    const checked = logIn(login, this.#output.client).then((identity) => {
-      this.#identity = identity ?? this.#identity;
-    });
-    yield* this.task.pause((waiter) => waitForPromise(checked, waiter), undefined);
+    return this.login.identity;
   }
 
   get ended(): boolean {
@@ -159,12 +133,6 @@ export class Session implements MemoryHolder {
     open.restrict(readerOf(identity, open.name));
   }
 
-  /** Tells the auditor of this client. */
-  audit(event: AuditEvent['event'], details: AuditEvent['details']): void {
-    const { name, proof } = this.identity;
-    this.shared.onAudit?.({ event, name, proof, client: this.#output.client, details });
-  }
-
   /** The database that a request names. @throws DqliteError `noDatabase` */
   database(id: number | bigint): OpenDatabase {
     const open = this.#database;
@@ -175,11 +143,7 @@ export class Session implements MemoryHolder {
   /** The same for a request that runs SQL. @throws DqliteError `noDatabase`, or why the transaction was rolled back */
   databaseForSql(id: number | bigint): OpenDatabase {
     const open = this.database(id);
-    const { rolledBackBy } = open;
-    if (rolledBackBy !== undefined) {
-      open.rolledBackBy = undefined;
-      throw rolledBackBy;
-    }
+    open.tellRollback();
     return open;
   }
 
@@ -194,24 +158,18 @@ export class Session implements MemoryHolder {
     }
     this.#events.admit(this);
     this.input.admit();
-    this.#describes = format === 'described';
+    this.replies.describes = format === 'described';
     this.#database = OpenDatabase.open(this.shared, {
       name,
       format,
       follows,
       readOnlyFor,
-      task: this.task,
+      requester: this,
       trace: this.trace,
-      client: this.#client(),
+      client: this.login.userOrHost,
       accepted: () => this.accepted,
       cancelled: () => this.input.cancelled(),
     });
-  }
-
-  /** A user, or a host when the client has not said who it is: see LongStatement. */
-  #client(): string {
-    const { name, proof } = this.identity;
-    return proof === 'nothing' ? this.#output.client.replace(/:\d+$/, '') : name;
   }
 
   /** This server may execute SQL for this session now: it leads, or it follows and its data is new enough. */
@@ -244,16 +202,7 @@ export class Session implements MemoryHolder {
   }
 
   reply(response: Response): void {
-    this.trace?.replies(response);
-    this.answers.write(response);
-  }
-
-  /** Tells a client that has asked for it how the counts and the settings have changed. Call it before the last message of an answer. */
-  tellState(counts?: Counts): void {
-    const open = this.#database;
-    if (open === undefined || this.toldState === undefined || open.engine.broken) return;
-    const state = this.toldState.update(open.connection, counts ?? open.connection.counts());
-    if (state !== undefined) this.answers.write(state);
+    this.replies.write(response);
   }
 
   /** Lets other sessions run. When leadership is lost meanwhile, the request fails with `ifLost`. */
@@ -261,8 +210,8 @@ export class Session implements MemoryHolder {
     return this.task.pause((waiter) => waitForTurn(this.shared.clock, waiter), ifLost);
   }
 
-  /** Sends the part of a long answer that is written, lets other sessions run, and waits for a client that reads slowly. */
-  *sendPart(ifLost: 'interrupted' | undefined): Steps {
+  /** Sends as much of a long answer as is written, lets other sessions run, and waits for a client that reads slowly. */
+  *sendSlice(ifLost: 'interrupted' | undefined): Steps {
     this.answers.flush();
     if (this.answers.full) this.updateMemory();
     yield* this.task.pause((waiter) => this.answers.waitForCapacity(waiter), ifLost);
@@ -272,7 +221,7 @@ export class Session implements MemoryHolder {
   updateMemory(): void {
     if (this.#ended) return;
     const request = this.task.busy ? this.requestBytes : 0;
-    const kept = this.#database?.prepared.memoryBytes ?? 0;
+    const kept = this.#database?.statements.prepared.memoryBytes ?? 0;
     this.memory.hold(this.input.bufferedBytes + request + kept + this.answers.unreadBytes);
   }
 
@@ -337,23 +286,10 @@ export class Session implements MemoryHolder {
     if (this.#ended) return;
     if (reason instanceof WireError) this.trace?.malformed(reason);
     const told = reason instanceof MessageTooLarge ? this.input.refusalOf(reason) : reason;
-    if (told instanceof DqliteError) this.fail(told);
+    if (told instanceof DqliteError) this.replies.fail(told, this.#database);
     this.answers.flush();
     this.close();
     this.#output.close();
-  }
-
-  /** Answers with a failure. */
-  fail({ wire, message, position }: DqliteError): void {
-    if (this.ranBytes !== undefined) {
-      this.reply({ kind: 'scriptRan', taken: this.ranBytes, code: wire, message });
-      this.ranBytes = undefined;
-    } else if (this.#describes) {
-      this.tellState();
-      const state = stateOf(this.#database);
-      const at = BigInt(position ?? -1);
-      this.reply({ kind: 'locatedFailure', code: wire, position: at, ...state, message });
-    } else this.reply({ kind: 'failure', code: wire, message });
   }
 
   /** Gives the connection away, because the client is another server: it carries Raft from now on. */
@@ -379,23 +315,6 @@ export class Session implements MemoryHolder {
     this.#events.ended(this);
   }
 
-  /**
-   * The error that tells the client of a failure. A failed engine is replaced. An error that nobody expects is a bug of
-   * this program: it is thrown again and ends the process.
-   */
-  errorOf(failure: unknown): DqliteError {
-    if (failure instanceof DqliteError) {
-      // Another server may let the client write.
-      const isWriteHere = this.#database?.follows === true && failure.code === 'mayOnlyRead';
-      if (isWriteHere) return DqliteError.of('notLeader');
-      return this.#database?.running.explain(failure) ?? failure;
-    }
-    const engine = this.#database?.engine;
-    if (engine?.broken === true) this.shared.engine.failed(engine, failure);
-    else if (!(failure instanceof EngineBroken)) throw failure;
-    return DqliteError.of('engineRestarted');
-  }
-
   #dropDatabase(): OpenDatabase | undefined {
     const open = this.#database;
     this.#database = undefined;
@@ -411,7 +330,7 @@ export class Session implements MemoryHolder {
       open.expire(reason);
     } catch (error) {
       // SQLite could not roll back. Closing the SQL connection does it, too.
-      this.errorOf(error);
+      errorOf(error, open, this.shared.engine);
       this.#dropDatabase()?.close();
     }
   }

@@ -12,18 +12,16 @@ import { type DatabaseUse, RequestTimes } from '../ports/request-times.ts';
 import type { SlowStatement } from '../ports/slow-statement.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
 import { FollowerReads } from '../reads/follower-reads.ts';
-import { ReadConnectionBudget, ReadConnections } from '../reads/read-connections.ts';
+import { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { LeaderProof, type ReadProof } from '../reads/read-proof.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import { StatementCaches } from '../statements/statement-cache.ts';
 import { LeaderWatch } from '../waiting/leader-watch.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
-import { WriteConnection } from '../writes/write-connection.ts';
-import { WriteLock, type WriteLocks } from '../writes/write-lock.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenOptions } from './open-options.ts';
-import { SharedConnections } from './shared-connections.ts';
+import { SharedDatabase } from './shared-database.ts';
 
 /** What the owner of the sessions gives to all of them. */
 export interface SharedDependencies {
@@ -87,9 +85,7 @@ export class Shared {
   readonly statementCaches: StatementCaches;
   readonly readConnectionBudget: ReadConnectionBudget;
   readonly times = new RequestTimes();
-  readonly #uses = new WeakMap<Replica, DatabaseUse>();
-  readonly #writeLocks = new WeakMap<Replica, WriteLocks>();
-  readonly #connections = new WeakMap<Replica, SharedConnections>();
+  readonly #databases = new WeakMap<Replica, SharedDatabase>();
 
   constructor(deps: SharedDependencies) {
     const { clock, consensus, limits } = deps;
@@ -144,40 +140,17 @@ export class Shared {
     return follows ? new FollowerProof({ accepted, machine, reads, replica }) : this.leaderProof;
   }
 
-  writeLocksOf(replica: Replica): WriteLocks {
-    let locks = this.#writeLocks.get(replica);
-    if (locks === undefined) {
-      const { clock } = this;
-      const turn = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
-      const lock = new WriteLock(replica, clock);
-      replica.waitingWriters = () => lock.waiting;
-      locks = { lock, turn };
-      this.#writeLocks.set(replica, locks);
+  databaseOf(replica: Replica): SharedDatabase {
+    let database = this.#databases.get(replica);
+    if (database === undefined) {
+      database = new SharedDatabase(replica, this.clock, this.readConnectionBudget);
+      this.#databases.set(replica, database);
     }
-    return locks;
+    return database;
   }
 
   /** Counts the requests to one database. */
   useOf(replica: Replica): DatabaseUse {
-    let use = this.#uses.get(replica);
-    if (use === undefined) {
-      use = { reads: 0, writes: 0, spentMs: 0 };
-      this.#uses.set(replica, use);
-    }
-    return use;
-  }
-
-  connectionsOf(replica: Replica): SharedConnections {
-    let connections = this.#connections.get(replica);
-    if (connections === undefined) {
-      const { database } = replica;
-      const { maxCachedStatementsPerWriteConnection: statements } = this.limits;
-      connections = new SharedConnections(
-        new ReadConnections(database, this.readConnectionBudget),
-        new WriteConnection(database, this.statementCaches, statements),
-      );
-      this.#connections.set(replica, connections);
-    }
-    return connections;
+    return this.databaseOf(replica).use;
   }
 }

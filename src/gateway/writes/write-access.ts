@@ -4,9 +4,7 @@ import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection } from '../../sql/engine.ts';
 import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
-import { changedPages } from '../../vfs/versions/changed-pages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
-import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import type { LeaderWatch } from '../waiting/leader-watch.ts';
@@ -17,11 +15,9 @@ import type { WriteLock, WriteLocks } from './write-lock.ts';
 /** SQLITE_BUSY_SNAPSHOT */
 const busySnapshot = 517;
 
-/** When others have changed more pages, it takes too long to look whether a transaction has touched one of them. */
-const mostChangedPages = 10_000;
-
-/** What the write access of one session rests on. */
-export interface WriteAccessDependencies extends WriteLocks {
+/** The dependencies of `WriteAccess`. */
+export interface WriteAccessDependencies {
+  readonly locks: WriteLocks;
   readonly clock: Clock;
   readonly machine: SqlStateMachine;
   readonly connection: Connection;
@@ -36,10 +32,12 @@ export interface WriteAccessDependencies extends WriteLocks {
 /** Decides when one session may write to its database. */
 export class WriteAccess {
   readonly #deps: WriteAccessDependencies;
+  readonly #lock: WriteLock;
   #holdsLock = false;
 
   constructor(deps: WriteAccessDependencies) {
     this.#deps = deps;
+    this.#lock = deps.locks.lock;
   }
 
   get holdsLock(): boolean {
@@ -48,10 +46,10 @@ export class WriteAccess {
 
   /** Takes the write lock if nothing is in the way, as for nearly all writes. When false, call `take`. */
   tryTake(): boolean {
-    const { connection, lock, machine, replica } = this.#deps;
+    const { connection, machine, replica } = this.#deps;
     if (machine.transferring || machine.refusesWrites || !replica.written) return false;
     connection.checkWrites();
-    this.#holdsLock ||= lock.tryTake();
+    this.#holdsLock ||= this.#lock.tryTake();
     return this.#holdsLock;
   }
 
@@ -60,12 +58,12 @@ export class WriteAccess {
    * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, `mayOnlyRead`
    */
   *take(): Steps {
-    const { connection, lock, machine } = this.#deps;
+    const { connection, machine } = this.#deps;
     connection.checkWrites();
     // During a handover the write waits: the next leader may accept it.
     if (!machine.transferring) this.#refuseUnwelcome();
     const inTransaction = this.#holdsLock;
-    if (!inTransaction && !lock.tryTake()) yield* this.#waitForLock();
+    if (!inTransaction && !this.#lock.tryTake()) yield* this.#waitForLock();
     this.#holdsLock = true;
     if (!machine.transferring && !machine.refusesWrites) return;
     try {
@@ -110,24 +108,28 @@ export class WriteAccess {
   }
 
   /** After each statement: the session keeps the lock as long as SQLite's own lock, to the end of a transaction. */
+  settle(): void {
+    this.keepLock(this.#deps.connection.writing);
+  }
+
   keepLock(keep: boolean): void {
     if (this.#holdsLock === keep) return;
     this.#holdsLock = keep;
-    if (keep) this.#deps.lock.seize();
-    else this.#deps.lock.release();
+    if (keep) this.#lock.seize();
+    else this.#lock.release();
   }
 
   /**
    * Runs a long write that does not have the lock: one at a time in each database.
    * @throws DqliteError `busy`, `notLeader`, or those of the write
    */
-  *inTurn<Result>(write: () => Steps<Result>): Steps<Result> {
-    const { turn } = this.#deps;
-    if (!turn.tryTake()) yield* this.#waitFor(turn);
+  *asOnlyLongWrite<Result>(write: () => Steps<Result>): Steps<Result> {
+    const { longWrites } = this.#deps.locks;
+    if (!longWrites.tryTake()) yield* this.#waitFor(longWrites);
     try {
       return yield* write();
     } finally {
-      turn.release();
+      longWrites.release();
     }
   }
 
@@ -136,32 +138,16 @@ export class WriteAccess {
    * every transaction reads the first page.
    */
   tryTakeEarly(version: Version): boolean {
-    const { lock, machine, replica } = this.#deps;
+    const { machine, replica } = this.#deps;
     const { database } = replica;
     const isSame = database.slotOf(1, version) === database.slotOf(1, database.head);
     if (machine.transferring || !isSame) return false;
-    this.#holdsLock ||= lock.tryTake();
+    this.#holdsLock ||= this.#lock.tryTake();
     return this.#holdsLock;
   }
 
-  /**
-   * Takes the lock for a transaction that was made on top of `version` while others could write. Returns a page that they have changed,
-   * and that the transaction has read or written: then it must run again. 0: it has the same result on the present head.
-   * @throws DqliteError as `take`
-   */
-  *takeAfter(version: Version, touched: Uint8Array): Steps<number> {
-    yield* this.take();
-    const { head, store } = this.#deps.replica.database;
-    const pages = new TouchedPages(touched);
-    let count = 0;
-    for (const page of changedPages(store, head, version.number)) {
-      if (pages.has(page) || ++count > mostChangedPages) return page;
-    }
-    return 0;
-  }
-
   *#waitForLock(): Steps {
-    yield* this.#waitFor(this.#deps.lock);
+    yield* this.#waitFor(this.#lock);
     this.#holdsLock = true;
     // The session before may have released the lock because leadership is lost. This session hears of the loss later.
     if (this.#deps.isLost()) throw DqliteError.of('notLeader');

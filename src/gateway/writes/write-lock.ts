@@ -8,8 +8,8 @@ import { TimedWait } from '../waiting/waits.ts';
 export interface WriteLocks {
   /** The session that holds the lock may make the next version of the database. */
   readonly lock: WriteLock;
-  /** For long writes that run without the other lock: one at a time, because they would get in each other's way. */
-  readonly turn: WriteLock;
+  /** Serializes optimistic long writes, which would conflict with each other. */
+  readonly longWrites: WriteLock;
 }
 
 /**

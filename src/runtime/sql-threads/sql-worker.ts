@@ -11,8 +11,8 @@ import { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { threadStore } from '../../vfs/versions/database-view.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
-import { StatementPriority } from './statement-priority.ts';
 import { SliceGate } from './slice-gate.ts';
+import { StatementPriority } from './statement-priority.ts';
 
 /** What an SQL thread is started with. */
 export interface SqlThreadData {

@@ -13,7 +13,7 @@ import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
 import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
-import { type ReplaySeed, type EngineHost, RepeatableHost } from './host.ts';
+import { type EngineHost, RepeatableHost, type ReplaySeed } from './host.ts';
 import type { EngineLimits } from './limits.ts';
 import { PlaceholderModule } from './placeholder-module.ts';
 import { beforeRandomFunctions } from './random-functions.ts';

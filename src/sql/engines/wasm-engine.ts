@@ -34,7 +34,6 @@ export class WasmEngine implements Engine {
     const session = settingsFor(build, cachePages, hasLongStatements);
     this.#settings = {
       session,
-      writer: session,
       // SQLite itself refuses writes on a read connection.
       reader: `${settingsFor(build, readerCachePages, hasLongStatements)};PRAGMA query_only=ON`,
     };

@@ -2,8 +2,7 @@ import { DqliteError } from '../../base/errors.ts';
 import { ParameterCursor } from '../../protocol/parameters.ts';
 import type { Connection, Statement } from '../engine.ts';
 import { isBlankFrom } from '../statement-text.ts';
-import type { BoundText } from './messages.ts';
-import type { Taken } from './running-statement.ts';
+import type { BoundText, Taken } from './messages.ts';
 
 /** The start of a text. */
 export const nothingTaken: Taken = { sql: 0, types: 0, values: 0 };

@@ -4,13 +4,8 @@ import type { SeenRows } from '../../protocol/row-digest.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
 import type { SharedVersion, WrittenPages } from '../../vfs/versions/database-view.ts';
-import type {
-  ReplaySeed,
-  ConnectionState,
-  Counts,
-  Settings,
-  StatementDetails,
-} from '../engine.ts';
+import type { TouchedWords } from '../../vfs/versions/touched-pages.ts';
+import type { ConnectionState, Counts, ReplaySeed, Settings, StatementDetails } from '../engine.ts';
 
 /** An SQL text with its parameters. */
 export interface BoundText extends Parameters {
@@ -63,8 +58,10 @@ export interface Job extends BoundText {
    * the transaction is open. So long scripts need few messages.
    */
   readonly goesOn?: boolean;
-  /** Others may write while the statement runs: the thread notes which pages it touches, see `WrittenPages`. */
+  /** Others may write while the statement runs. It gets the version that is the head when a thread begins it. */
   readonly isOptimistic?: boolean;
+  /** The thread tells which pages the statement has touched. */
+  readonly notesPages?: boolean;
   /** The statement belongs to an explicit transaction, which began with these statements. Empty after the first job of it. */
   readonly transaction: readonly RepeatedText[] | undefined;
   /** See `Connection.readOnlyFor`. */
@@ -90,52 +87,62 @@ export type ToSqlThread =
   | { readonly type: 'rollBack' };
 
 /** From an SQL thread to the main thread. Each job ends with exactly one `done` or `failed`. */
-export type FromSqlThread =
-  /** Whole messages for the client. */
-  | {
-      readonly type: 'rows';
-      readonly id: number;
-      readonly bytes: Uint8Array;
-      readonly rowCount: number;
-    }
-  | {
-      readonly type: 'done';
-      readonly id: number;
-      /** Undefined: nothing was committed. */
-      readonly written: WrittenPages | undefined;
-      readonly counts: Counts;
-      /** What the statements have taken of the text and of the parameters, in bytes: others may follow. */
-      readonly taken: { readonly sql: number; readonly types: number; readonly values: number };
-      /** Only for `inspect`. */
-      readonly details: StatementDetails | undefined;
-      /** Undefined: the state has not changed, or the transaction is still open. */
-      readonly state: ConnectionState | undefined;
-      /** The statement has failed, and has committed a part of its changes, or may have: ON CONFLICT FAIL. */
-      readonly failure?: Reason | undefined;
-      /** See `Connection.rebuiltTables`. */
-      readonly rebuiltTables?: readonly string[];
-      /** Of the open transaction's connection. They stay when the transaction is rolled back. */
-      readonly settings?: Settings | undefined;
-      /** The session needs this thread for its next statement: a transaction is open. */
-      readonly open: boolean;
-      /** The open transaction has read or written, and sees the version of that moment until its end. */
-      readonly hasVersion: boolean;
-      /** The open transaction has written, and needs the write lock until its end. */
-      readonly writing: boolean;
-      /** The thread has to end: it is slow now, or SQLite has much memory, which it never gives back, or has failed. */
-      readonly spent: boolean;
-    }
-  | ({
-      readonly type: 'failed';
-      readonly id: number;
-      /** Undefined: the statement has not begun. */
-      readonly counts: Counts | undefined;
-      readonly settings?: Settings | undefined;
-      readonly open: boolean;
-      readonly hasVersion: boolean;
-      readonly writing: boolean;
-      readonly spent: boolean;
-    } & Reason);
+export type FromSqlThread = Rows | Done | Failed;
+
+/** Whole messages for the client. */
+interface Rows {
+  readonly type: 'rows';
+  readonly id: number;
+  readonly bytes: Uint8Array;
+  readonly rowCount: number;
+}
+
+/** What a job has left behind on its thread. */
+export interface Ended {
+  /** Of the open transaction's connection. They stay when the transaction is rolled back. */
+  readonly settings?: Settings | undefined;
+  /** The session needs this thread for its next statement: a transaction is open. */
+  readonly open: boolean;
+  /** The open transaction has read or written, and sees the version of that moment until its end. */
+  readonly hasVersion: boolean;
+  /** The open transaction has written, and needs the write lock until its end. */
+  readonly writing: boolean;
+  /** The thread has to end: it is slow now, or SQLite has much memory, which it never gives back, or has failed. */
+  readonly spent: boolean;
+}
+
+/** How many bytes statements have taken of a text and of its parameters: others may follow. */
+export interface Taken {
+  readonly sql: number;
+  readonly types: number;
+  readonly values: number;
+}
+
+export interface Done extends Ended {
+  readonly type: 'done';
+  readonly id: number;
+  /** Undefined: nothing was committed. */
+  readonly written: WrittenPages | undefined;
+  /** Only with `notesPages`. */
+  readonly touched: TouchedWords | undefined;
+  readonly counts: Counts;
+  readonly taken: Taken;
+  /** Only for `inspect`. */
+  readonly details: StatementDetails | undefined;
+  /** Undefined: the state has not changed, or the transaction is still open. */
+  readonly state: ConnectionState | undefined;
+  /** The statement has failed, and has committed a part of its changes, or may have: ON CONFLICT FAIL. */
+  readonly failure?: Reason | undefined;
+  /** See `Connection.rebuiltTables`. */
+  readonly rebuiltTables?: readonly string[];
+}
+
+interface Failed extends Ended, Reason {
+  readonly type: 'failed';
+  readonly id: number;
+  /** Undefined: the statement has not begun. */
+  readonly counts: Counts | undefined;
+}
 
 /** Why a statement has failed: see DqliteError. */
 export interface Reason {

@@ -5,7 +5,7 @@ import type { Writer } from '../../protocol/words.ts';
 import type { DatabaseView } from '../../vfs/versions/database-view.ts';
 import type { Connection, Statement } from '../engine.ts';
 import type { StatementDetails } from '../remote-statement.ts';
-import type { FromSqlThread, Job } from './messages.ts';
+import type { FromSqlThread, Job, Taken } from './messages.ts';
 
 /** Rows leave when this much is written. */
 const sliceBytes = 64 * 1024;
@@ -34,11 +34,6 @@ export interface RunningStatement {
   /** Slices that the client has not read. */
   ahead: number;
 }
-
-/** How a statement has ended. */
-export type Done = Extract<FromSqlThread, { readonly type: 'done' }>;
-/** See FromSqlThread. */
-export type Taken = Done['taken'];
 
 /** Sends the next rows. */
 export function sendSlice(

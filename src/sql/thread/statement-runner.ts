@@ -4,6 +4,7 @@ import { Writer } from '../../protocol/words.ts';
 import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
+import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { Connection, Counts, Engine, InSteps, Statement } from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
@@ -11,16 +12,9 @@ import { isFailedConstraint } from '../sqlite-failures.ts';
 import { isBlankFrom } from '../statement-text.ts';
 import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
 import { KeptInsert } from './kept-insert.ts';
-import type { FromSqlThread, Job, Reason } from './messages.ts';
+import type { Ended, FromSqlThread, Job, Reason, Taken } from './messages.ts';
 import { repeatRows, repeatStatement } from './repetition.ts';
-import {
-  type Done,
-  type RunningStatement,
-  sendSlice,
-  sendWhole,
-  type Taken,
-  type Used,
-} from './running-statement.ts';
+import { type RunningStatement, sendSlice, sendWhole, type Used } from './running-statement.ts';
 
 /** Slices that may be on their way to the client. */
 const slicesAhead = 2;
@@ -71,6 +65,7 @@ export class StatementRunner {
       const used = this.#connectionFor(job);
       const { connection } = used;
       connection.onProgress(() => this.#shouldStop(job));
+      connection.notePages(job.notesPages === true ? new TouchedPages() : undefined);
       if (job.seed === undefined) connection.releaseSeed();
       else connection.fixSeed(job.seed);
       const running = this.#start(job, used);
@@ -148,7 +143,7 @@ export class StatementRunner {
   }
 
   /** What a statement has left behind. */
-  #left(): Pick<Done, 'open' | 'hasVersion' | 'writing' | 'settings' | 'spent'> {
+  #left(): Ended {
     const { engine, isSpent } = this.#deps;
     const transaction = this.#transaction;
     return {
@@ -173,7 +168,7 @@ export class StatementRunner {
       open = { view: new DatabaseView(name, store, pages), reader: undefined };
       this.#databases.set(number, open);
     }
-    open.view.show(job.version, job.isOptimistic);
+    open.view.show(job.version);
     const isPlainRead = job.kind === 'read' && job.transaction === undefined;
     if (isPlainRead && job.state?.customized === false && job.state.settings.length === 0) {
       // A pragma that was too long to be compiled on the main thread may have changed the reader.
@@ -237,6 +232,7 @@ export class StatementRunner {
       type: 'done',
       id: job.id,
       written,
+      touched: connection.touched?.words,
       counts,
       taken,
       details,
@@ -285,7 +281,7 @@ function discard({ connection, view }: Used): void {
   view.dropWritten();
 }
 
-/** Does all parts of some work at once: nobody else uses this thread. */
+/** Does all steps of some work at once: nobody else uses this thread. */
 function finish<Result>(work: InSteps<Result>): Result {
   for (;;) {
     const part = work.next();

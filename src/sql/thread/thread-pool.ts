@@ -8,7 +8,7 @@ import { type FromSqlThread, failure, type ToSqlThread } from './messages.ts';
 import { PooledThread } from './pooled-thread.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from './sql-threads.ts';
 import { ThreadJob } from './thread-job.ts';
-import { TimeSlices, SlicedThread } from './time-slices.ts';
+import { SlicedThread, TimeSlices } from './time-slices.ts';
 
 /** An SQL thread that runs. */
 export interface SqlThread {

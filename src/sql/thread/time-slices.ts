@@ -60,7 +60,8 @@ export class SlicedThread {
 
   set state(next: SliceState) {
     const before = Atomics.exchange(this.words, sliceWord.state, next);
-    if (before === sliceState.wait && next !== sliceState.wait) Atomics.notify(this.words, sliceWord.state);
+    if (before === sliceState.wait && next !== sliceState.wait)
+      Atomics.notify(this.words, sliceWord.state);
   }
 }
 
@@ -160,7 +161,10 @@ export class TimeSlices {
 }
 
 /** The client with the fewest time slices comes first, then the statement with the largest claim, then the newest: it may be short, and is not one of a burst. */
-function firstOf(waiting: ReadonlySet<SlicedThread>, clients: ReadonlyMap<string, number>): SlicedThread {
+function firstOf(
+  waiting: ReadonlySet<SlicedThread>,
+  clients: ReadonlyMap<string, number>,
+): SlicedThread {
   let first: SlicedThread | undefined;
   let fewest = 0;
   let most = 0;

@@ -1,7 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { LostPageError, PageFault } from '../backing/page-source.ts';
-import { presentToSqlite } from '../page-one.ts';
+import { changeCounterAt, presentToSqlite } from '../page-one.ts';
+import type { TouchedPages } from '../versions/touched-pages.ts';
 import type { Version } from '../versions/version.ts';
 import { WriteTransaction } from '../versions/write-transaction.ts';
 import type { PagedDatabase, SpeculativeTransaction, WriteRefusal } from './paged-database.ts';
@@ -37,6 +38,9 @@ export class MainFile {
   absentSlot = 0;
   /** Asked now and then while a statement reads. True interrupts the statement. */
   shouldStop: (() => boolean) | undefined;
+  #touched: TouchedPages | undefined;
+  /** SQLite's cache must be emptied before the next transaction. */
+  #dropsCache = false;
   #reads = 0;
   #readsFromFile = 0;
   #refusal: WriteRefusal | undefined;
@@ -70,8 +74,25 @@ export class MainFile {
     return this.#transaction;
   }
 
+  /** See `Connection.notePages`. */
+  get touched(): TouchedPages | undefined {
+    return this.#touched;
+  }
+
+  notePages(touched: TouchedPages | undefined): void {
+    this.#touched = touched;
+    // This file would not hear of a page that SQLite finds in its cache.
+    if (touched !== undefined) this.#dropsCache = true;
+  }
+
   read(memory: Uint8Array, pointer: number, length: number, offset: number): number {
     if (this.#lost()) return resultCode.leadershipLost;
+    if (this.#dropsCache && offset === changeCounterAt) {
+      // SQLite begins each transaction with this read, and keeps its cache only when the bytes are those that it knows.
+      this.#dropsCache = false;
+      memory.fill(0, pointer, pointer + length);
+      return resultCode.ok;
+    }
     // Some steps of a statement read all pages of a table: count(*), DROP TABLE. A page that is not in memory takes long.
     const { readsFromFile } = this.database.store.memory;
     const hasWaited = readsFromFile !== this.#readsFromFile;
@@ -96,6 +117,7 @@ export class MainFile {
     // SQLite reads the header without a lock when it opens the file.
     const version = this.#version ?? this.database.committed;
     const number = Math.floor(offset / pageBytes) + 1;
+    this.#touched?.add(number);
     const own = this.#transaction?.page(number);
     const content = own ?? this.database.page(number, version, !this.leavesForPages);
     if (content === undefined) {
@@ -128,7 +150,9 @@ export class MainFile {
     if (transaction === undefined || length !== pageBytes || offset % pageBytes !== 0) {
       return resultCode.ioErrorWrite;
     }
-    if (transaction.write(offset / pageBytes + 1, memory, pointer)) return resultCode.ok;
+    const number = offset / pageBytes + 1;
+    this.#touched?.add(number);
+    if (transaction.write(number, memory, pointer)) return resultCode.ok;
     this.#refusal = transaction.refusal;
     return resultCode.full;
   }

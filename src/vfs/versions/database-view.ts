@@ -13,7 +13,6 @@ import type { SharedPages } from '../pool/shared-pages.ts';
 import { TransactionBuffer, type WrittenPlaces } from '../pool/transaction-buffer.ts';
 import { CapturedTransaction } from './captured-transaction.ts';
 import { slotOf, type Tree } from './page-map.ts';
-import { TouchedPages } from './touched-pages.ts';
 import { Version } from './version.ts';
 
 /** A version as a message to another thread. The sender keeps it pinned until that thread has done with it. */
@@ -36,8 +35,6 @@ export interface WrittenPages {
   readonly spills: boolean;
   /** On the main thread: this file. */
   readonly spill?: Spill | undefined;
-  /** The bits of `TouchedPages`. Undefined: nobody has asked for them. */
-  readonly touched: Uint8Array | undefined;
 }
 
 export interface WrittenTransaction extends WrittenPlaces {
@@ -85,7 +82,6 @@ export class DatabaseView implements PagedDatabase {
   #capacity: PageCapacity = { growth: 0, changes: 0, takesParts: false };
   #written: OwnTransaction[] = [];
   #base = 0;
-  #touched: TouchedPages | undefined;
 
   constructor(name: string, store: ThreadStore, shared: SharedPages) {
     this.name = name;
@@ -93,10 +89,9 @@ export class DatabaseView implements PagedDatabase {
     this.#shared = shared;
   }
 
-  /** Transactions begin on this version from now on. `notes`: `takeWritten` has to tell which pages they touch. */
-  show(version: SharedVersion, notes = false): void {
+  /** Transactions begin on this version from now on. */
+  show(version: SharedVersion): void {
     const { number, pageCount, counter, schemaEpoch, capacity } = version;
-    this.#touched = notes ? TouchedPages.upTo(pageCount) : undefined;
     this.#shown = new Version(number, version, pageCount, counter);
     // Pages that do not fit into the memory of this thread go to the disk.
     const isUnlimited = this.store.memory.spillFile !== undefined;
@@ -136,7 +131,6 @@ export class DatabaseView implements PagedDatabase {
   unpin(): void {}
 
   page(number: number, version: Version): Uint8Array | undefined {
-    this.#touched?.add(number);
     if (number > version.pageCount) return undefined;
     const own = version instanceof OwnVersion ? version.slots.get(number) : undefined;
     if (own !== undefined) return this.store.memory.page(own);
@@ -169,11 +163,8 @@ export class DatabaseView implements PagedDatabase {
       ...rest,
       ...memory.placesOf(slots),
     }));
-    const touched = this.#touched;
-    for (const { pages } of touched === undefined ? [] : transactions)
-      for (const page of pages) touched?.add(page);
     const base = this.#base;
-    return { slabs: memory.handOver(), transactions, base, spills, touched: touched?.bits };
+    return { slabs: memory.handOver(), transactions, base, spills };
   }
 
   /** Forgets what was written. */

@@ -19,17 +19,18 @@ export type PublishSteps = Generator<undefined, readonly SpeculativeTransaction[
 
 /**
  * Publishes transactions that another thread has made on top of the head. Pages of an older version would undo what others have written, unless
- * they were compared with those of the head (`touched`). @throws SQLite's "database is locked" if they were not
+ * they were compared with those of the head (`isCompared`). @throws SQLite's "database is locked" if they were not
  */
 export function* publishWritten(
   database: Database,
-  { base, slabs, spill, touched, transactions }: WrittenPages,
+  { base, slabs, spill, transactions }: WrittenPages,
+  isCompared = false,
 ): PublishSteps {
   const adoption = database.store.memory.adopt(slabs, spill);
   const published: SpeculativeTransaction[] = [];
   let draft: VersionDraft | undefined;
   try {
-    if (touched === undefined && base !== database.headVersion) {
+    if (!isCompared && base !== database.headVersion) {
       throw DqliteError.fromSqlite(resultCode.busySnapshot, 'database is locked');
     }
     for (const transaction of transactions) {

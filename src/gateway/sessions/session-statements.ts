@@ -1,0 +1,80 @@
+import { DqliteError } from '../../base/errors.ts';
+import { isBlankFrom } from '../../base/sql-statements.ts';
+import type { Connection, Prepared, Statement } from '../../sql/engine.ts';
+import { RemoteStatement } from '../../sql/remote-statement.ts';
+import type { Executor, Purpose } from '../execution/executor.ts';
+import type { SessionLimits } from '../ports/limits.ts';
+import { PreparedStatements } from '../statements/prepared-statements.ts';
+import type { StatementCaches } from '../statements/statement-cache.ts';
+import { StatementCache } from '../statements/statement-cache.ts';
+import type { Steps } from '../waiting/task.ts';
+
+/** A text that had a statement. */
+export type Compiled = Prepared & { readonly statement: Statement };
+
+/** Turns the texts and numbers in a client's requests into compiled statements, and keeps those that will be needed again. */
+export class SessionStatements {
+  /** Statements that the client has prepared. */
+  readonly prepared: PreparedStatements;
+  /** Statements that the client runs by their text. */
+  readonly texts: StatementCache;
+  readonly #executor: Executor;
+  readonly #connection: Connection;
+
+  constructor(
+    executor: Executor,
+    connection: Connection,
+    limits: SessionLimits,
+    caches: StatementCaches,
+  ) {
+    this.#executor = executor;
+    this.#connection = connection;
+    this.prepared = new PreparedStatements(limits.maxStatementsPerSession);
+    this.texts = new StatementCache(caches);
+  }
+
+  /** A statement that the client has prepared. @throws DqliteError `noStatement`, or SQLite's error */
+  byId(id: number): Statement {
+    const statement = this.prepared.get(id);
+    if (!(statement instanceof RemoteStatement)) return statement;
+    if (this.#executor.compilesElsewhere(statement.sql, 0)) return statement;
+    // The statement was prepared while the transaction of this session was on a thread.
+    const compiled = this.#connection.prepare(statement.sql).statement;
+    if (compiled !== undefined) this.prepared.replace(id, compiled);
+    return compiled ?? statement;
+  }
+
+  /** Compiles the first statement of a text. @throws DqliteError `emptyStatement`, or SQLite's error */
+  *compileFirst(sql: Uint8Array, purpose: Purpose): Steps<Compiled> {
+    const { statement, tail } = yield* this.#executor.compile(sql, 0, purpose);
+    if (statement === undefined) throw DqliteError.of('emptyStatement');
+    return { statement, tail };
+  }
+
+  /** Compiles a text that has exactly one statement. @throws DqliteError `emptyStatement`, `statementTail`, or SQLite's error */
+  *compileOnly(sql: Uint8Array, purpose: Purpose): Steps<Compiled> {
+    const compiled = yield* this.compileFirst(sql, purpose);
+    if (!this.#hasStatement(sql, compiled.tail)) return compiled;
+    compiled.statement.finalize();
+    throw DqliteError.of('statementTail');
+  }
+
+  /** Forgets the kept statements. Closing the SQL connection frees them. */
+  close(): void {
+    this.texts.close();
+  }
+
+  /** The text has more than blanks and comments from `offset` on. A statement that does not compile counts, too. */
+  #hasStatement(sql: Uint8Array, offset: number): boolean {
+    if (offset >= sql.length || isBlankFrom(sql, offset)) return false;
+    if (this.#executor.compilesElsewhere(sql, offset)) return true;
+    try {
+      const { statement } = this.#connection.prepare(sql, offset);
+      statement?.finalize();
+      return statement !== undefined;
+    } catch (error) {
+      if (error instanceof DqliteError) return true;
+      throw error;
+    }
+  }
+}
