@@ -23,6 +23,7 @@ const longFiles = [
   'portable/laptop',
   'sql/random',
   'cli/database',
+  'cli/database-settings',
   'cli/dump',
   'cli/many-databases',
   'cli/moving-data',

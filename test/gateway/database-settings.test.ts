@@ -1,7 +1,7 @@
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { decodeCommand } from '../../src/protocol/commands.ts';
+import { decodeCommand, encodeFrames } from '../../src/protocol/commands.ts';
 import { pagesOfSettings, readSettings } from '../../src/replica/settings-file.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
@@ -43,6 +43,20 @@ t.test('native SQLite finds every row of the file, at each depth of its tree', a
     t.equal(found, `ok\n1\n${count}\n`);
     t.strictSame([...readSettings((page) => pages[page - 1]).keys()], [...rows.keys()]);
   }
+});
+
+t.test('settings in format 1 are read', async (t) => {
+  const file = readFileSync(
+    join(import.meta.dirname, '../fixtures/database-settings/format-1.sqlite'),
+  );
+  const pages = [1, 2].map((number) => {
+    return { number, content: file.subarray((number - 1) * 4096, number * 4096) };
+  });
+  const { consensus, machine } = new Harness({ following: true });
+  for (const name of ['app', '.dqlited-settings'])
+    consensus.commitForeign(encodeFrames(name, pages));
+  t.strictSame(machine.settings.of('app'), { transactions: 'concurrent', changes: true });
+  t.strictSame(machine.settings.of('other'), defaults, 'rows of a database that does not exist');
 });
 
 t.test('a setting holds, and is acknowledged, when its entry is committed', async (t) => {
