@@ -66,7 +66,7 @@ const imports = {
   'operations/metrics': 'gateway/ports runtime/process cluster/consensus operations/observe',
   'runtime/slices': 'formats',
   sessions: 'protocol gateway/ports gateway client formats runtime/slices',
-  live: 'gateway/sessions operations/observe',
+  live: 'protocol vfs replica gateway/ports gateway/sessions sessions formats runtime/slices operations/observe',
   'frontends/http':
     'live sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
   kysely: '',

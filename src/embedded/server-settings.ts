@@ -317,6 +317,11 @@ export interface ServerSettings {
    */
   readonly maxSubscriptions?: number;
   /**
+   * Shortest pause between two runs of a live query, in milliseconds.
+   * Default: `20`
+   */
+  readonly liveInterval?: number | string;
+  /**
    * TLS handshakes a second with the clients of one address that show no accepted certificate.
    * Further ones wait. Raise it when many clients with passwords come through one proxy, with a connection for each request.
    * Default: `64`

@@ -121,7 +121,6 @@ export class Daemon {
       store,
       fatal: deps.fatal,
     });
-    let lastSubscription = 1_000_000_000;
     const subscriptions = new Subscriptions({
       limit: config.maxSubscriptions,
       following: new PromptFollowing({
@@ -130,7 +129,7 @@ export class Daemon {
         machine,
         signal: this.#stopping.signal,
       }),
-      nextId: () => ++lastSubscription,
+      nextId: () => gateway.nextConnectionId(),
       shared: gateway.shared,
     });
     this.#subscriptions = subscriptions;

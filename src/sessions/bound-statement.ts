@@ -1,5 +1,5 @@
 import { lengthOf } from '../formats/cells.ts';
-import { encodeParameters } from '../protocol/parameters.ts';
+import { encodeParameters, type Parameters } from '../protocol/parameters.ts';
 import type { Value } from '../protocol/values.ts';
 import { inSlices } from '../runtime/slices/time-slice.ts';
 import type { ClientSession } from './client-session.ts';
@@ -28,11 +28,15 @@ export async function runBound(
   statement: Bound,
   reader: RowsReader,
 ): Promise<Ran> {
+  return session.run(statement.sql, await parametersOf(session, statement), reader);
+}
+
+/** The values of a statement as a request has them. The session is asked only for the names of parameters. @throws as `runBound` */
+export async function parametersOf(session: ClientSession, statement: Bound): Promise<Parameters> {
   const { named, sql, values } = statement;
   const bound = named.size === 0 ? values : inOrder(await parameterNames(session, sql), statement);
   const isLong = bound.reduce((sum, value) => sum + lengthOf(value), 0) > LONG_BYTES;
-  const parameters = isLong ? await inSlices(encodeLong(bound)) : encodeParameters(bound);
-  return session.run(sql, parameters, reader);
+  return isLong ? inSlices(encodeLong(bound)) : encodeParameters(bound);
 }
 
 /** The memory of a statement that was read from JSON, beside its texts. */

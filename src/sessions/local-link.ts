@@ -23,6 +23,10 @@ export class LocalLink implements Link, Output {
     this.#requests.receive(handshakeWord);
   }
 
+  get session(): RequestLoop['session'] {
+    return this.#requests.session;
+  }
+
   send(bytes: Buffer): void {
     this.#requests.receive(bytes);
   }

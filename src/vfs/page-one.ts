@@ -67,6 +67,13 @@ export function schemaCookieOf(pageOne: Uint8Array): number {
   return word(pageOne, schemaCookieAt);
 }
 
+/** Whether two versions of page 1 differ in more than the size of the database, its list of free pages, and counters of writes. */
+export function differBeyondSize(one: Uint8Array, other: Uint8Array): boolean {
+  const differ = (start: number, end: number): boolean =>
+    Buffer.compare(one.subarray(start, end), other.subarray(start, end)) !== 0;
+  return differ(schemaCookieAt, versionValidForAt) || differ(headerBytes, pageBytes);
+}
+
 /** Marks a page 1 that SQLite has written as that of a database in WAL mode. */
 export function stampWalFormat(pageOne: Uint8Array): void {
   pageOne[writeVersionAt] = walFormat;

@@ -1,6 +1,7 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
+import { LiveQueries } from '../../live/live-queries.ts';
 import type { Subscriptions } from '../../live/subscriptions.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
 import { seldom } from '../../operations/observe/warnings.ts';
@@ -22,6 +23,8 @@ import { memberRoutes } from './member-routes.ts';
 import { namedDatabase } from './named-database.ts';
 import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
+import { answerTooLarge } from './sql/answer-size.ts';
+import { liveRoutes } from './subscriptions/live-routes.ts';
 import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
 /** The modules of the server that handlers of routes work with. */
@@ -47,7 +50,7 @@ export function routeTable(
   server: ServerView,
   address: string,
 ): Pick<HttpServerDependencies, 'routes' | 'upgrades'> {
-  const { config, gateway } = server;
+  const { config, gateway, subscriptions } = server;
   const links = new Links({ gateway, dial: server.dial, frontEnd: 'HTTP' });
   const sessions = createSessions(links, config.maxStatementSize);
   const onNameless = seldom(() =>
@@ -68,6 +71,16 @@ export function routeTable(
     extendedCodes: config.extendedErrorCodes,
     maxAnswerBytes: config.maxMessageSize,
   };
+  const queries = new LiveQueries({
+    checkSize(bytes) {
+      if (bytes > config.maxMessageSize) throw answerTooLarge(config.maxMessageSize);
+    },
+    counts: subscriptions.counts.live,
+    intervalMs: config.liveInterval,
+    links,
+    sessions,
+    shared: gateway.shared,
+  });
   const forSql = [
     ...plainRoutes({
       sessions,
@@ -76,6 +89,7 @@ export function routeTable(
     }),
     ...libsqlRoutes(libsql),
     ...dumpRoutes(libsql),
+    ...liveRoutes({ queries, sessions, subscriptions }),
     ...databaseRoutes({ address, audit: server.access.audit, dial: server.dial, gateway, links }),
   ];
   const mayRedirect = config.httpOnMainPort && !config.databaseByHost;

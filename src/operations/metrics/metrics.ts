@@ -69,6 +69,12 @@ const requestMetrics: readonly Metric[] = [
       })),
   },
   {
+    name: 'dqlited_live_query_runs_total',
+    type: 'counter',
+    help: 'Runs of live queries',
+    read: ({ subscriptions }) => [{ value: subscriptions.live.runs }],
+  },
+  {
     name: 'dqlited_client_memory_bytes',
     type: 'gauge',
     help: 'Memory of all clients: see --max-client-memory',

@@ -54,9 +54,10 @@ export type ClientStatus = Omit<SessionStatus, 'doing'> & {
 /** What `Operations.kill` has ended. */
 export type Killed = Interruption | 'subscription';
 
-/** For each kind of subscription: how many are open, and how many lines were sent. */
+/** For each kind of subscription: how many are open, and how many lines were sent. `runs`: how often live queries have run. */
 export type SubscriptionCounts = {
-  readonly [kind in 'changes' | 'live']: { readonly open: number; readonly lines: number };
+  readonly changes: { readonly open: number; readonly lines: number };
+  readonly live: { readonly open: number; readonly lines: number; readonly runs: number };
 };
 
 /** A database, and its use since the start of the server. */

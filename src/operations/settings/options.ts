@@ -169,6 +169,12 @@ export const settings = {
     group: 'limits',
     doc: 'Largest number of open feeds and live queries',
   }),
+  liveInterval: setting({
+    kind: time('MS', 1, hour),
+    fallback: 20,
+    group: 'limits',
+    doc: 'Shortest pause between two runs of a live query, in milliseconds',
+  }),
   maxHandshakes: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 64,

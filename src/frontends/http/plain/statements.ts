@@ -58,7 +58,8 @@ function* fromText(body: Buffer, maxStatementBytes: number, exchange: Exchange):
   return { count, script, at: (i) => ({ sql: script.sqlOf(i), values, named: noNames }) };
 }
 
-function valuesInUrl({ query, request }: Exchange): Value[] {
+/** The texts of `?arg=`. @throws HttpError */
+export function valuesInUrl({ query, request }: Exchange): Value[] {
   const args = query.getAll('arg');
   // URLSearchParams puts this character in place of bytes that are no UTF-8.
   const marks = args.join().split('\ufffd').length - 1;

@@ -54,7 +54,8 @@ export class LineWriter {
   /** Writes what readers skip: an empty line, or a comment. */
   heartbeat(): void {
     if (this.#isInsideLine || this.stalledSince !== undefined) return;
-    if (this.#response.headersSent) this.#response.write(this.#sendsEvents ? ':\n\n' : '\n');
+    this.begin();
+    this.#response.write(this.#sendsEvents ? ':\n\n' : '\n');
   }
 
   /** Ends an answer that has begun, with the error as its last line. A client that is behind only loses its connection. */

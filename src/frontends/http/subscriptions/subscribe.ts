@@ -26,7 +26,7 @@ export interface Stream {
    * @param id of the server-sent event: a browser that connects again sends the last one as `Last-Event-ID`
    */
   send(json: string | Buffer, id?: string): Promise<void>;
-  /** Shows the client and proxies that the connection lives, with something that readers skip. */
+  /** Shows the client and proxies that the connection lives, with something that readers skip. The answer has begun then. */
   heartbeat(): void;
 }
 

@@ -1,0 +1,93 @@
+import { parseTime } from '../../../base/quantities.ts';
+import { onlyReads } from '../../../base/sql-kinds.ts';
+import type { LiveQueries } from '../../../live/live-queries.ts';
+import { type LiveFormat, liveFormats } from '../../../live/result-line.ts';
+import type { Subscriptions } from '../../../live/subscriptions.ts';
+import { type Bound, noNames, parametersOf } from '../../../sessions/bound-statement.ts';
+import { ClientSession } from '../../../sessions/client-session.ts';
+import type { Sessions } from '../../../sessions/sessions.ts';
+import { sqlText } from '../body/values.ts';
+import type { Exchange } from '../exchange.ts';
+import { HttpError, malformed } from '../http-error.ts';
+import { checkedName, openingFor } from '../named-database.ts';
+import { statementsFrom, valuesInUrl } from '../plain/statements.ts';
+import type { Route } from '../route.ts';
+import { subscribe } from './subscribe.ts';
+
+/** What the routes for live queries work with. */
+export interface LiveRoutesDependencies {
+  readonly queries: LiveQueries;
+  readonly sessions: Sessions;
+  readonly subscriptions: Subscriptions;
+}
+
+/** Proxies close a connection that is silent for a minute. */
+const HEARTBEAT_MS = { usual: 30_000, least: 100, most: 3_600_000 } as const;
+
+/** Live queries. The path always names the database, because `POST /live` runs SQL on the database "live". GET is for `EventSource`. */
+export function liveRoutes(deps: LiveRoutesDependencies): readonly Route[] {
+  const handle = (exchange: Exchange): Promise<void> => answerLive(exchange, deps);
+  return ['/db/:database/live', '/:database/live'].flatMap((path): Route[] => [
+    { method: 'POST', path, needs: 'login', handle },
+    { method: 'GET', path, needs: 'login', handle },
+  ]);
+}
+
+async function answerLive(exchange: Exchange, deps: LiveRoutesDependencies): Promise<void> {
+  const { identity, names } = exchange;
+  const opening = openingFor(identity, checkedName(names.database ?? ''));
+  const { database } = opening;
+  const format = formatOf(exchange);
+  const heartbeatMs = heartbeatOf(exchange);
+  const statement = await selectOf(exchange, deps.sessions.maxStatementBytes);
+  const { sql } = statement;
+  await subscribe(exchange, deps.subscriptions, { kind: 'live', database, sql }, async (stream) => {
+    const session = new ClientSession(deps.sessions, opening);
+    const parameters = await parametersOf(session, statement).finally(() => session.close());
+    const query = deps.queries.queryFor({ database, format, parameters, sql });
+    const timer = setInterval(() => {
+      if (query.isCurrent) stream.heartbeat();
+    }, heartbeatMs);
+    try {
+      await query.follow(identity, stream.signal, (line) => stream.send(line));
+    } finally {
+      clearInterval(timer);
+    }
+  });
+}
+
+/** @throws HttpError unless the request has one statement, which only reads */
+async function selectOf(exchange: Exchange, maxStatementBytes: number): Promise<Bound> {
+  const statement =
+    exchange.request.method === 'POST'
+      ? await inBody(exchange, maxStatementBytes)
+      : inUrl(exchange);
+  if (onlyReads(statement.sql)) return statement;
+  throw new HttpError(400, 'NOT_A_QUERY', 'a live query is a SELECT: this statement was not run');
+}
+
+async function inBody(exchange: Exchange, maxStatementBytes: number): Promise<Bound> {
+  const statements = await statementsFrom(exchange, maxStatementBytes);
+  if (statements.count === 1) return statements.at(0);
+  throw malformed(`a live query is one statement, and this request has ${statements.count}`);
+}
+
+function inUrl(exchange: Exchange): Bound {
+  const sql = exchange.query.get('sql');
+  if (sql === null) throw malformed('send a SELECT: as the body of a POST, or as ?sql=');
+  return { sql: sqlText(sql), values: valuesInUrl(exchange), named: noNames };
+}
+
+function formatOf({ query }: Exchange): LiveFormat {
+  const wanted = query.get('format')?.toLowerCase() ?? 'json';
+  const format = liveFormats.find((name) => name === wanted);
+  if (format !== undefined) return format;
+  throw malformed(`"format" of a live query is one of ${liveFormats.join(', ')}`);
+}
+
+function heartbeatOf({ query }: Exchange): number {
+  const text = query.get('heartbeat');
+  const ms = text === null ? HEARTBEAT_MS.usual : parseTime(text);
+  if (ms !== undefined && ms >= HEARTBEAT_MS.least && ms <= HEARTBEAT_MS.most) return ms;
+  throw malformed('"heartbeat" is a time from 100ms to 1h, such as 2s');
+}

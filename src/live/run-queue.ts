@@ -1,0 +1,42 @@
+import { setTimeout as pause } from 'node:timers/promises';
+
+/** So many runs begin together. On a follower they share a question to the leader. */
+const BATCH_RUNS = 16;
+/** The next batch does not wait longer for a run, which then is on an SQL thread, or waits for a leader. */
+const BATCH_MS = 10;
+const MAX_REST_MS = 50;
+
+/**
+ * Lets live queries run in the order of their changes. After each batch the queue rests for as long as the main thread was busy during
+ * it. So live queries take about half of that thread at most, however many there are: under load they lag, and other clients do not.
+ */
+export class RunQueue {
+  readonly #waiting: (() => Promise<unknown>)[] = [];
+  #isWorking = false;
+
+  /** Calls `run` when it is due, and returns its result. */
+  add<T>(run: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push(() => run().then(resolve, reject));
+      if (!this.#isWorking) void this.#work();
+    });
+  }
+
+  async #work(): Promise<void> {
+    this.#isWorking = true;
+    // One commit often wakes many queries, one after the other.
+    await new Promise(setImmediate);
+    while (this.#waiting.length > 0) {
+      const before = performance.eventLoopUtilization().active;
+      const runs = this.#waiting.splice(0, BATCH_RUNS).map((run) => run());
+      await new Promise((resolve) => {
+        const timer = setTimeout(resolve, BATCH_MS);
+        void Promise.all(runs)
+          .finally(() => clearTimeout(timer))
+          .then(resolve);
+      });
+      await pause(Math.min(performance.eventLoopUtilization().active - before, MAX_REST_MS));
+    }
+    this.#isWorking = false;
+  }
+}
