@@ -39,6 +39,7 @@ const longFiles = [
   'client/promises',
   'gateway/moved-suites',
   'gateway/same-answers',
+  'live/cluster',
   'serializability/cluster',
   'server/access-over-tls',
   'server/http-limits',

@@ -20,6 +20,7 @@ import { addSqlCommand } from './commands/sql.ts';
 import { addStartCommand } from './commands/start.ts';
 import { addStatusCommand } from './commands/status.ts';
 import { addTopCommand } from './commands/top.ts';
+import { addWatchCommand } from './commands/watch.ts';
 import { emptyProgram } from './empty-program.ts';
 import type { Terminal } from './output/terminal.ts';
 import { prepareConnection } from './prepare-connection.ts';
@@ -32,6 +33,7 @@ export function createProgram(terminal: Terminal, version: string): Command {
   addStartCommand(program, terminal, version);
   addDemoCommand(program, terminal);
   addSqlCommand(program, terminal);
+  addWatchCommand(program, terminal);
   addDumpCommand(program, terminal);
   addImportCommand(program, terminal);
   addDatabaseCommands(program, terminal);

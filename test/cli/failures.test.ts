@@ -54,6 +54,7 @@ await writeFile(databaseFile, emptyDatabasePage());
 /** The commands that connect to a server, with their arguments. */
 const onServer: Readonly<Record<string, (address: string) => readonly string[]>> = {
   sql: (address) => ['-s', address, 'app', 'SELECT 1'],
+  watch: (address) => ['-s', address, 'app', 'SELECT 1'],
   dump: (address) => ['--from', address, 'app', '-'],
   import: (address) => ['-s', address, 'app', databaseFile],
   'database list': (address) => ['-s', address],

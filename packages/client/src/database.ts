@@ -1,17 +1,28 @@
 import { EventEmitter } from 'node:events';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { batchOf } from './batch.ts';
+import type { AnyTables, Commit } from './commit.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { toOptions } from './connection-url.ts';
 import { Deadline, earlierOf } from './deadline.ts';
 import { type Effects, effectsOfText } from './effects.ts';
 import { BusyError, ClientError, SqlError } from './errors.ts';
+import { commitsOf } from './feed.ts';
 import { type FirstRows, type RowBatch, takeBatches, whenEnded } from './first-rows.ts';
 import { ServerList } from './leader.ts';
+import { liveRows } from './live-results.ts';
 import { OneSession } from './one-session.ts';
 import { onAnyServer, onLeader } from './open-connection.ts';
-import type { CallOptions, ConnectOptions, DatabaseEvents, TransactionOptions } from './options.ts';
+import type {
+  CallOptions,
+  ChangesOptions,
+  ConnectOptions,
+  DatabaseEvents,
+  SubscriptionOptions,
+  TransactionOptions,
+} from './options.ts';
 import { Outcomes, type WriteId } from './outcomes.ts';
+import { bound } from './parameters.ts';
 import { type Call, Queries } from './queries.ts';
 import { Readers } from './readers.ts';
 import { isLeaderGone, isRepeatable, notExecuted, pauseAfter } from './repeating.ts';
@@ -25,8 +36,10 @@ import { SilenceWatch } from './silence-watch.ts';
 import { type Dial, dialWithLogin, dialWithNode } from './socket.ts';
 import type { Sql } from './sql.ts';
 import type { Statement } from './statement.ts';
+import { Subscriptions } from './subscriptions.ts';
 import { dialWithTls } from './tls.ts';
 import type { Transaction } from './transaction.ts';
+import type { Parameters } from './values.ts';
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 const DEFAULT_CONNECTIONS = 4;
@@ -68,6 +81,7 @@ export class Database extends Queries {
   readonly #readers: Readers | undefined;
   /** Undefined: queries that only read go to all servers. */
   readonly #sharedReads: SharedReads | undefined;
+  readonly #subscriptions: Subscriptions;
   readonly #timeoutMs: number;
   readonly #events = new EventEmitter<DatabaseEvents>();
   /** Undefined: the servers do not remember the outcomes of writes. */
@@ -96,6 +110,14 @@ export class Database extends Queries {
       this.#readers = new Readers(openReader, connections);
     }
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+    // Clients begin with different servers, which spreads their subscriptions.
+    const first = Math.floor(Math.random() * options.servers.length);
+    this.#subscriptions = new Subscriptions({
+      addresses: () => [...new Set([...options.servers.slice(first), ...servers.addresses])],
+      database,
+      dial,
+      timeoutMs: this.#timeoutMs,
+    });
     this.#outcomes = options.exactlyOnce === true ? new Outcomes() : undefined;
   }
 
@@ -212,8 +234,38 @@ export class Database extends Queries {
     });
   }
 
-  /** Closes all connections. Calls that still run fail. */
+  /**
+   * The rows of a query: at once, and again whenever they have changed. A slow loop skips results, but never the last one. When a server is
+   * lost, another one goes on, and no result is older than the one before.
+   */
+  live<T extends object = Row>(
+    sql: string | Sql,
+    parameters?: Parameters,
+    options: SubscriptionOptions = {},
+  ): AsyncGenerator<T[], void> {
+    const statement = bound(sql, parameters);
+    return this.#subscriptions.start(
+      options,
+      (source) => liveRows(source, statement, this.reading) as AsyncIterable<T[]>,
+    );
+  }
+
+  /**
+   * The commits of the database in their order, each one whole and once, also when servers are lost. Needs
+   * `dqlited database set NAME changes on`. A blob comes as a text in Base64.
+   */
+  changes<Tables extends object = AnyTables>(
+    options: ChangesOptions = {},
+  ): AsyncGenerator<Commit<Tables>, void> {
+    return this.#subscriptions.start(
+      options,
+      (source) => commitsOf(source, options, this.reading) as AsyncIterable<Commit<Tables>>,
+    );
+  }
+
+  /** Closes all connections. Calls that still run fail, and loops over `live` and `changes` end. */
   close(): void {
+    this.#subscriptions.close();
     this.#pool.close();
     this.#silence.stop();
     this.#readers?.close();

@@ -18,7 +18,8 @@ export function withDeclaredTypes({
   };
 }
 
-function asDeclared(value: Value, declaredType: string): Value {
+/** @param declaredType in capitals */
+export function asDeclared(value: Value, declaredType: string): Value {
   if (value.type === 'integer' && declaredType === 'BOOLEAN') return { ...value, type: 'boolean' };
   if (!dateTypes.includes(declaredType)) return value;
   if (value.type === 'integer') return { ...value, type: 'unixTime' };

@@ -64,6 +64,19 @@ export class SqlError extends ClientError {
   }
 }
 
+/** A server has refused a subscription, or has ended it. Another server would do the same. */
+export class SubscriptionError extends SqlError {
+  override readonly name: string = 'SubscriptionError';
+  /** The code in the answer over HTTP, such as `CURSOR_GONE`, `CHANGES_OFF`, `LOGIN_NEEDED`, `KILLED` or `SQLITE_ERROR`. */
+  readonly reason: string;
+
+  /** @internal */
+  constructor(reason: string, message: string, wire: number | undefined) {
+    super('refused', message, { wire });
+    this.reason = reason;
+  }
+}
+
 /** Other writers have kept the database locked for too long. Nothing was executed. */
 export class BusyError extends ClientError {
   override readonly name: string = 'BusyError';

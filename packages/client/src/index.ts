@@ -2,6 +2,7 @@
  * The public interface of the client library: see docs/client.md. The types of the package are made from the files that this file
  * names, so these files export only what belongs to the public interface.
  */
+export type { AnyTables, Change, Commit, RowChange, SchemaChange } from './commit.ts';
 export { connect, Database } from './database.ts';
 export type { RequestMessage } from './diagnostics.ts';
 export {
@@ -13,13 +14,16 @@ export {
   MisuseError,
   NoLeaderError,
   SqlError,
+  SubscriptionError,
 } from './errors.ts';
 export { knexClient } from './knex-client.ts';
 export { type LibsqlClient, libsqlClient } from './libsql-client.ts';
 export type {
   CallOptions,
+  ChangesOptions,
   ConnectOptions,
   DatabaseEvents,
+  SubscriptionOptions,
   TlsOptions,
   TransactionOptions,
 } from './options.ts';

@@ -79,6 +79,26 @@ export interface TransactionOptions extends CallOptions {
   readonly readOnly?: boolean;
 }
 
+/** The options of `Database.live`. */
+export interface SubscriptionOptions {
+  /** The loop fails when no server has served it for this time. Default: the `timeoutMs` of `connect`. `Infinity`: it never gives up. */
+  readonly timeoutMs?: number | undefined;
+  /** The loop fails when it is aborted. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The options of `Database.changes`. */
+export interface ChangesOptions extends SubscriptionOptions {
+  /** The cursor of the last commit that you have. Without it the feed begins when a server has got the request. */
+  readonly after?: string | undefined;
+  /** Without `after`: the first commit inserts all rows of one version. With `all` it also creates the schema. */
+  readonly initial?: 'rows' | 'all' | undefined;
+  /** Only the changes of these tables. */
+  readonly tables?: readonly string[] | undefined;
+  /** Also commits without changes: one at once, and then one every few seconds. Their cursors keep a stored one from growing too old. */
+  readonly heartbeats?: boolean | undefined;
+}
+
 /** Limits of one call. */
 export interface CallOptions {
   /** The longest time for the whole call, with the search for the leader and repeated attempts. `Infinity`: no limit. */

@@ -76,7 +76,7 @@ export class OtherProtocols {
 
   #startHttp(socket: Socket, origin: ClientOrigin, first: Buffer): Accepted | undefined {
     const { onHttp, tls } = this.#deps;
-    if (tls?.required === true && origin.tls === undefined) {
+    if (tls?.required === true && origin.tls === undefined && origin.transport !== 'thread') {
       this.#refuse(socket, origin, 'it speaks HTTP without TLS', onlyHttps);
       return undefined;
     }

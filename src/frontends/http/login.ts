@@ -47,10 +47,11 @@ export class HttpLogin {
     if (forwardedFor !== undefined && this.#access.lockout.isLocked(forwardedFor)) {
       throw new HttpError(429, 'TOO_MANY_LOGINS', DqliteError.of('tooManyLogins').message);
     }
+    const needsToken = this.#access.takesTokens && origin.transport !== 'thread';
     // The certificate of a proxy is not that of its clients. The certificate of --http-tls-cert admits the whole internet.
     const mustLogIn =
       origin.tls?.certificate === undefined
-        ? isProxy || this.#access.takesTokens || (!origin.isLocal && origin.tls === undefined)
+        ? isProxy || needsToken || (!origin.isLocal && origin.tls === undefined)
         : isProxy && headers['x-forwarded-for'] !== undefined;
     // The last colon of an address stands before its port.
     const address = forwardedFor?.includes(':')

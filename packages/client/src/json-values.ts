@@ -1,0 +1,54 @@
+import type { Value } from '../../../src/protocol/values.ts';
+
+/** A value of SQLite after `parseExactly`. A number is a REAL. */
+export type JsonValue =
+  null | number | string | { readonly integer: string } | { readonly base64: string };
+
+/** `JSON.parse`, but each integer becomes `{ integer: DIGITS }`: a number would lose digits, and look like a float. */
+export function parseExactly(json: string): unknown {
+  const tokens = /"|-?\d[\d.eE+-]*/g;
+  let marked = '';
+  let copied = 0;
+  for (let match = tokens.exec(json); match !== null; match = tokens.exec(json)) {
+    const [token] = match;
+    if (token === '"') tokens.lastIndex = endOfString(json, match.index);
+    else if (!/[.eE]/.test(token)) {
+      marked += `${json.slice(copied, match.index)}{"integer":"${token}"}`;
+      copied = tokens.lastIndex;
+    }
+  }
+  return JSON.parse(marked + json.slice(copied));
+}
+
+/** A value of a line as the protocol has it. */
+export function wireValueOf(json: JsonValue): Value {
+  if (json === null) return { type: 'null' };
+  if (typeof json === 'number') return { type: 'float', value: json };
+  if (typeof json === 'string') return { type: 'text', value: json };
+  if ('integer' in json) return { type: 'integer', value: BigInt(json.integer) };
+  return { type: 'blob', value: Buffer.from(json.base64, 'base64') };
+}
+
+/** A value as an item of `args` in a request. */
+export function argumentOf(value: Value): string {
+  if (value.type === 'null') return 'null';
+  if (value.type === 'blob') return `{"base64":"${Buffer.from(value.value).toString('base64')}"}`;
+  if (value.type === 'float') return floatText(value.value);
+  return typeof value.value === 'string' ? JSON.stringify(value.value) : String(value.value);
+}
+
+/** SQLite binds NaN as NULL, and a number that is too large is infinity. */
+function floatText(value: number): string {
+  if (Number.isNaN(value)) return 'null';
+  return Number.isFinite(value) ? value.toExponential() : `${Math.sign(value)}e999`;
+}
+
+/** The offset behind the string that begins at `start`. */
+function endOfString(json: string, start: number): number {
+  for (let end = json.indexOf('"', start + 1); end >= 0; end = json.indexOf('"', end + 1)) {
+    let backslashes = 0;
+    while (json[end - backslashes - 1] === '\\') backslashes++;
+    if (backslashes % 2 === 0) return end + 1;
+  }
+  return json.length;
+}

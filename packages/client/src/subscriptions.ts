@@ -1,0 +1,58 @@
+import { errorOfSignal } from './deadline.ts';
+import { ClientError } from './errors.ts';
+import type { SubscriptionOptions } from './options.ts';
+import type { Source } from './subscription.ts';
+
+/** The running subscriptions of a `Database`. */
+export class Subscriptions {
+  readonly #source: Omit<Source, 'signal'>;
+  readonly #running = new Set<AbortController>();
+  #isClosed = false;
+
+  constructor(source: Omit<Source, 'signal'>) {
+    this.#source = source;
+  }
+
+  /** The items of `produce`, which begins with the loop. The loop ends without an error when the database is closed. */
+  start<T>(
+    options: SubscriptionOptions,
+    produce: (source: Source) => AsyncIterable<T>,
+  ): AsyncGenerator<T, void> {
+    const ending = new AbortController();
+    const items = this.#run(options, ending, produce);
+    const finish = items.return.bind(items);
+    // A generator would first wait for its next item, which may never come.
+    items.return = (value) => {
+      ending.abort();
+      return finish(value);
+    };
+    return items;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const ending of this.#running) ending.abort();
+  }
+
+  async *#run<T>(
+    { signal, timeoutMs = this.#source.timeoutMs }: SubscriptionOptions,
+    ending: AbortController,
+    produce: (source: Source) => AsyncIterable<T>,
+  ): AsyncGenerator<T, void> {
+    if (this.#isClosed) throw new ClientError('misuse', 'the database is closed');
+    const abort = (): void => ending.abort();
+    signal?.addEventListener('abort', abort);
+    this.#running.add(ending);
+    try {
+      signal?.throwIfAborted();
+      yield* produce({ ...this.#source, signal: ending.signal, timeoutMs });
+    } catch (error) {
+      if (signal?.aborted === true) throw errorOfSignal(signal);
+      if (!ending.signal.aborted) throw error;
+    } finally {
+      signal?.removeEventListener('abort', abort);
+      this.#running.delete(ending);
+      abort();
+    }
+  }
+}

@@ -1,0 +1,97 @@
+import type { FeedLine, JsonChange } from '../../../packages/client/src/feed.ts';
+import type { JsonValue } from '../../../packages/client/src/json-values.ts';
+import { tableIn } from '../../../packages/client/src/live-results.ts';
+import { escaped } from '../../base/terminal-text.ts';
+import { counted } from '../../base/trace.ts';
+import { TablePrinter } from '../../formats/table-printer.ts';
+import { dim, rowsTo, type Terminal } from './terminal.ts';
+
+/** A longer value in the feed is cut. */
+const VALUE_LENGTH = 60;
+/** The lines of a screen that are no rows: the head of the table, the footer, and the cursor's. */
+const OTHER_LINES = 5;
+
+/** A line of the feed for people: one line for each change. An update shows only the columns that differ. */
+export function changeLines({ changes, time }: FeedLine, terminal: Terminal): string {
+  const at = dim(terminal, clockOf(new Date(time)));
+  const lineOf = (change: JsonChange) =>
+    `${at}  ${change.op.padEnd(6)}  ${escaped(textOf(change))}\n`;
+  return changes.map(lineOf).join('');
+}
+
+function textOf({ key, name, new: after, old: before, op, sql, table, type }: JsonChange): string {
+  if (key === undefined) {
+    return op === 'drop' || sql === undefined ? `${type} ${name}` : sql.replace(/\s+/g, ' ');
+  }
+  const others = Object.entries(after ?? before ?? {}).filter(
+    ([column]) => !Object.hasOwn(key, column),
+  );
+  const shown = [...Object.entries(key), ...(op === 'update' ? [] : others)].map(
+    ([column, value]) => `${column}=${valueText(value)}`,
+  );
+  for (const [column, value] of op === 'update' ? others : []) {
+    const old = before?.[column] ?? null;
+    const differs = JSON.stringify(old) !== JSON.stringify(value);
+    if (differs) shown.push(`${column}: ${valueText(old)} -> ${valueText(value)}`);
+  }
+  return [table, ...shown].join('  ');
+}
+
+function valueText(value: JsonValue): string {
+  if (value === null) return 'NULL';
+  if (typeof value === 'number') return String(value);
+  if (typeof value === 'object') return 'integer' in value ? value.integer : value.base64;
+  return JSON.stringify(value.length > VALUE_LENGTH ? `${value.slice(0, VALUE_LENGTH)}…` : value);
+}
+
+function clockOf(date: Date): string {
+  return date.toTimeString().slice(0, 8);
+}
+
+/** Shows the newest result of a query in the place of the one before. The last one stays visible when the program ends. */
+export class ResultScreen {
+  readonly #terminal: Terminal;
+  #table: readonly string[] = [];
+  #summary = '';
+  #problem: string | undefined;
+  #drawnLines = 0;
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+  }
+
+  /** @param line of the format `typed` */
+  async show(line: string): Promise<void> {
+    const { columns, rows } = tableIn(line);
+    const { rows: height } = this.#terminal.out as { rows?: number };
+    const shown = rows.slice(0, Math.max(1, (height || 40) - OTHER_LINES));
+    let text = '';
+    const write = async (piece: string): Promise<void> => {
+      text += piece;
+    };
+    const printer = new TablePrinter({ ...rowsTo(this.#terminal), write });
+    await printer.begin(columns);
+    for (const row of shown) await printer.row(row);
+    await printer.end();
+    this.#table = text.split('\n');
+    const part = shown.length < rows.length ? `${shown.length} of ` : '';
+    this.#summary = `${part}${counted(rows.length, 'row')} since ${clockOf(new Date())}`;
+    this.#draw();
+  }
+
+  /** Says why the result may be out of date. Undefined: it is current. */
+  note(problem: string | undefined): void {
+    this.#problem = problem;
+    if (this.#drawnLines > 0) this.#draw();
+  }
+
+  #draw(): void {
+    const footer = `${this.#summary}; ${escaped(this.#problem ?? 'Ctrl-C ends')}`;
+    const lines = [...this.#table, dim(this.#terminal, footer)];
+    const up = this.#drawnLines === 0 ? '' : `\u001b[${this.#drawnLines}F`;
+    this.#drawnLines = lines.length;
+    // Without wrapping, each line takes one line of the screen.
+    const text = lines.map((line) => `\u001b[K${line}\n`).join('');
+    this.#terminal.out.write(`${up}\u001b[?7l${text}\u001b[?7h\u001b[J`);
+  }
+}
