@@ -99,3 +99,11 @@ const MAX_TOKENS_OF_CONTROL = 6;
 function nextInStatement(lexer: SqlLexer): boolean {
   return lexer.next() && lexer.kind !== 'semicolon';
 }
+
+/** The position behind `BEGIN CONCURRENT [TRANSACTION]` and its semicolon. Undefined: the statement is another one. */
+export function endOfBeginConcurrent(sql: SqlText, offset: number): number | undefined {
+  const lexer = atFirstToken(sql, offset);
+  if (!lexer.is('BEGIN') || !lexer.next() || !lexer.is('CONCURRENT')) return undefined;
+  const hasMore = nextInStatement(lexer) && (!lexer.is('TRANSACTION') || nextInStatement(lexer));
+  return hasMore ? undefined : lexer.end;
+}

@@ -230,6 +230,10 @@ export class ServerOperations implements Operations {
       ...gateway.shared.useOf(replica),
       name: textOfName(name),
       sizeBytes: replica.database.committedPageCount * PAGE_BYTES,
+      conflicts: Array.from(gateway.shared.databaseOf(replica).conflicts, ([table, count]) => ({
+        table,
+        count,
+      })),
     }));
   }
 

@@ -36,6 +36,7 @@ export class SqliteStatement implements Statement {
   readonly analyzes: boolean;
   readonly confirms: boolean;
   readonly repeats: boolean;
+  readonly table: string | undefined;
   readonly #connection: SqliteConnection;
   /** See `ConnectionUses.drops`. */
   readonly #drops: string | undefined;
@@ -46,7 +47,9 @@ export class SqliteStatement implements Statement {
   /** The value of `status.reprepare` when `#shape` was read. */
   #shapeOf = 0;
 
-  constructor(connection: SqliteConnection, pointer: number, isPragma: boolean) {
+  /** @param sql the client's text, if SQLite has compiled another one */
+  constructor(connection: SqliteConnection, pointer: number, isPragma: boolean, sql?: Uint8Array) {
+    this.#sql = sql;
     this.#connection = connection;
     this.#pointer = pointer;
     const { api } = connection.core.build;
@@ -58,6 +61,7 @@ export class SqliteStatement implements Statement {
     this.volatile = connection.uses.volatile;
     this.analyzes = connection.uses.analyzes;
     this.confirms = connection.uses.confirms;
+    this.table = connection.uses.table;
     const { attaches, drops, introspects } = connection.uses;
     const { explains } = this;
     const showsConnection = (isPragma || introspects) && this.readOnly && this.columnCount > 0;

@@ -92,6 +92,8 @@ export class ConnectionUses {
   attaches = false;
   /** The table of the main database that the present statement drops, one character for each byte. */
   drops: string | undefined;
+  /** The first table that the present statement reads or writes, one character for each byte. */
+  table: string | undefined;
   /** The present statement calls `libsql_vector_idx`. */
   namesVectorIndex = false;
   /** How many pragmas SQLite has compiled for the present statement. Virtual tables run pragmas of their own. */
@@ -119,6 +121,7 @@ export class ConnectionUses {
     this.introspects = false;
     this.attaches = false;
     this.drops = undefined;
+    this.table = undefined;
     this.namesVectorIndex = false;
     this.pragmaCount = 0;
   }
@@ -128,6 +131,7 @@ export class ConnectionUses {
     if (this.paused) return;
     switch (code) {
       case action.read:
+        this.table ??= latin1At(memory.bytes, first);
         this.introspects ||= isOwnTable(memory, first);
         this.bound ||= this.introspects;
         break;
@@ -138,6 +142,7 @@ export class ConnectionUses {
       case action.update:
       case action.delete:
       case action.createVirtualTable:
+        this.table ??= latin1At(memory.bytes, first);
         // VACUUM attaches a database while it runs, and fills it.
         if (!this.#isRunning && isTemporary(memory, database)) this.#customize();
         break;

@@ -1,7 +1,7 @@
 import { DqliteError } from '../base/errors.ts';
-import { firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
+import { endOfBeginConcurrent, firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
-import type { MainFile } from '../vfs/files/main-file.ts';
+import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import type { PragmaAnswer } from '../vfs/files/vfs.ts';
@@ -25,8 +25,11 @@ import type { Connection, Counts, Prepared } from './engine.ts';
 import type { SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
+import { quotedName, runOwn } from './own-sql.ts';
 import { ServerStatement } from './server-statement.ts';
 import { excessIn } from './statement-text.ts';
+import type { TableRowid } from './table-rowid.ts';
+import { tableRowid } from './table-rowid.ts';
 
 /** SQLite calls `shouldStop` after so many steps while each step may call a function that takes some microseconds. */
 const stepsWhileConfined = 32;
@@ -195,9 +198,17 @@ export class SqliteConnection implements Connection {
     return { statement: new ServerStatement(text, answer ?? create), tail };
   }
 
-  /** The statement for a text that SQLite has refused. @throws DqliteError SQLite's, unless the text is libSQL's ALTER COLUMN */
+  /** The statement for a text that SQLite has refused. @throws DqliteError SQLite's, unless the text is BEGIN CONCURRENT or libSQL's ALTER COLUMN */
   #beyondSqlite(sql: Uint8Array, offset: number): Prepared {
     const failure = this.failure('compile');
+    const end = endOfBeginConcurrent(sql, offset);
+    if (end !== undefined) {
+      // For SQLite it is a plain BEGIN. The executor recognizes it by its text.
+      const { pointer } = this.#compile(Buffer.from('BEGIN'), 0);
+      if (pointer < 0) throw this.failure('compile');
+      const text = Buffer.from(sql.subarray(offset, end));
+      return { statement: new SqliteStatement(this, pointer, false, text), tail: end };
+    }
     const change = failure.code === 'sqlite' ? columnChangeOf(sql, offset) : undefined;
     if (change === undefined) throw failure;
     const text = Buffer.from(sql.subarray(offset, change.tail));
@@ -264,6 +275,32 @@ export class SqliteConnection implements Connection {
 
   get touched(): TouchedPages | undefined {
     return this.file.touched;
+  }
+
+  get concurrent(): Concurrent | undefined {
+    return this.file.concurrent;
+  }
+
+  beginConcurrent(): void {
+    this.file.beginConcurrent();
+  }
+
+  continueOnHead(): void {
+    this.file.continueOnHead();
+  }
+
+  endConcurrent(): void {
+    this.file.endConcurrent();
+  }
+
+  get violatesForeignKeys(): boolean {
+    return this.core.hasDeferredViolations(this.pointer);
+  }
+
+  rowidOf(table: string): TableRowid | undefined {
+    return this.#forServer(() =>
+      tableRowid((pragma) => runOwn(this, `PRAGMA ${pragma}`), quotedName(table)),
+    );
   }
 
   changes(): bigint {

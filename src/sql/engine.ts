@@ -1,6 +1,7 @@
 import type { ParameterSink } from '../protocol/parameters.ts';
 import { type PackedRows, type RowShape, storageClass } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
+import type { Concurrent } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
@@ -8,6 +9,7 @@ import type { Settings } from './connection-settings.ts';
 import type { ConnectionState, InSteps } from './connection-state.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import type { StatementDetails } from './remote-statement.ts';
+import type { TableRowid } from './table-rowid.ts';
 
 export type { ConnectionState, InSteps, ReplaySeed, Settings, StatementDetails };
 
@@ -121,6 +123,15 @@ export interface Connection {
   notePages(touched: TouchedPages | undefined): void;
   /** See `notePages`. */
   readonly touched: TouchedPages | undefined;
+  /** See `MainFile` for these four. */
+  readonly concurrent: Concurrent | undefined;
+  beginConcurrent(): void;
+  continueOnHead(): void;
+  endConcurrent(): void;
+  /** A COMMIT would fail now, because of a deferred foreign key. */
+  readonly violatesForeignKeys: boolean;
+  /** See `tableRowid`. */
+  rowidOf(table: string): TableRowid | undefined;
   /** `sqlite3_changes64`. */
   changes(): bigint;
   /**
@@ -196,6 +207,8 @@ export interface Statement extends ParameterSink {
    * only show the connection.
    */
   readonly repeats: boolean;
+  /** The first table that the statement names, one character for each byte. */
+  readonly table?: string | undefined;
   clearBindings(): void;
   /** Runs the statement up to the next row. Returns true when there is a row, and false at the end. */
   step(): boolean;

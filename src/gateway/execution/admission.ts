@@ -13,7 +13,9 @@ export function tryAdmit(context: ExecutionContext, call: Call): boolean {
   if (call.statement.readOnly)
     return !connection.writing && conditions.committed && conditions.proven;
   tally.writes = true;
-  return writeAccess.tryTake();
+  if (connection.concurrent === undefined) return writeAccess.tryTake();
+  connection.checkWrites();
+  return true;
 }
 
 /** Waits until the statement may run. @throws DqliteError `busy`, `notLeader`, `leadershipLost`, `diskFull`, `tooManyDatabases` */

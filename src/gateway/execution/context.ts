@@ -1,5 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ErrorName } from '../../base/error-table.ts';
+import { DqliteError } from '../../base/errors.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
@@ -57,6 +58,18 @@ export interface ExecutionContext {
   readonly tally: Tally;
   /** This server has lost the leadership in which the session opened the database. */
   readonly isLost: () => boolean;
+  /** The database has the setting that makes BEGIN and BEGIN IMMEDIATE concurrent. */
+  readonly convertsBegin: () => boolean;
+  /** A concurrent transaction has lost. `table` has one character for each byte, and is empty when it is unknown. */
+  readonly onConflict: (table: string) => void;
   /** Hears of each statement that ends on the main thread, before it is reset. */
   readonly onRan: ((statement: Statement | undefined) => void) | undefined;
+}
+
+/** Whether the session keeps its database after this error. Otherwise the client has to open it again. */
+export function sessionSurvives(
+  { isLost }: ExecutionContext,
+  error: unknown,
+): error is DqliteError {
+  return error instanceof DqliteError && !isLost() && error.code !== 'engineRestarted';
 }

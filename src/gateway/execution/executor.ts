@@ -1,20 +1,27 @@
 import { DqliteError } from '../../base/errors.ts';
+import { onlyReads, pragmaOf } from '../../base/sql-kinds.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { noParameters, ParameterCursor } from '../../protocol/parameters.ts';
 import type { Engine, Prepared, Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
+import { isFailedConstraint } from '../../sql/sqlite-failures.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
 import type { Done } from '../../sql/thread/messages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
+import type { Version } from '../../vfs/versions/version.ts';
 import type { ReadConnections } from '../reads/read-connections.ts';
 import type { Steps } from '../waiting/task.ts';
+import { lockedSnapshot } from '../writes/write-access.ts';
 import { admit, admitElsewhere, tryAdmit } from './admission.ts';
-import type { Answer, Attempt, Call, OwnCall, TooLongAttempt } from './attempt.ts';
+import type { Answer, Attempt, Call, OwnCall, Stopped, TooLongAttempt } from './attempt.ts';
 import { sent, streams, textOf, withoutRows } from './attempt.ts';
+import { ConcurrentTransaction } from './concurrent-transaction.ts';
 import type { ExecutionContext } from './context.ts';
+import { sessionSurvives } from './context.ts';
 import { writeOnThread } from './long-write.ts';
 import { MainThread } from './main-thread.ts';
+import type { Wanted } from './moved-transaction.ts';
 import { MovedTransaction } from './moved-transaction.ts';
 import { PageFaults } from './page-faults.ts';
 import type { PausedRead } from './streamed-reads.ts';
@@ -30,23 +37,27 @@ export type BegunRead = Attempt | PausedRead;
 /**
  * Decides where the statements of one session run. Each begins on the main thread: a plain read on a shared read connection, the others on
  * the session's own. One that stops at a page begins again when the page has come. One that takes too long runs again on an SQL thread;
- * its explicit transaction moves with it, and stays there until it ends.
+ * its explicit transaction moves with it, and stays there until it ends. A concurrent transaction runs here until it needs the write lock.
  */
 export class Executor {
   readonly #context: ExecutionContext;
   readonly #here: MainThread;
   readonly #reads: StreamedReads;
+  readonly #concurrent: ConcurrentTransaction;
   #moved: MovedTransaction | undefined;
 
   constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
     this.#context = context;
     this.#here = new MainThread(context);
     this.#reads = new StreamedReads(context, this.#here, readers, engine);
+    this.#concurrent = new ConcurrentTransaction(context, this.#here);
   }
 
   /** An explicit transaction is open, here or on an SQL thread. */
   get inTransaction(): boolean {
-    return this.#moved !== undefined || !this.#context.connection.autocommit;
+    return (
+      this.#moved !== undefined || this.#concurrent.isLost || !this.#context.connection.autocommit
+    );
   }
 
   /**
@@ -54,7 +65,8 @@ export class Executor {
    * them would cost a tenth of their time. Give every other result to `queryText`. Undefined: nothing has begun.
    */
   readAtOnce(text: string, parameters: Parameters): BegunRead | undefined {
-    const mayBegin = this.#moved === undefined && this.#context.conditions.proven;
+    const mayBegin =
+      this.#moved === undefined && !this.#concurrent.isLost && this.#context.conditions.proven;
     return mayBegin ? this.#reads.attemptShared(text, parameters, true) : undefined;
   }
 
@@ -69,11 +81,17 @@ export class Executor {
     begun: BegunRead | undefined,
   ): Steps<Answer | undefined> {
     if (this.#moved !== undefined) return yield* this.#moved.query({ sql: sql(), ...parameters });
-    return text === undefined ? undefined : yield* this.#place({ text, parameters }, begun);
+    if (text === undefined || this.#concurrent.isLost) return undefined;
+    return yield* this.#place({ text, parameters }, begun);
   }
 
   /** Runs a statement that `compile` has returned. */
   *run(call: OwnCall): Steps<Answer> {
+    const plan = this.#moved === undefined ? this.#concurrent.planFor(call) : 'run';
+    if (plan === 'done') return withoutRows;
+    if (plan === 'begin') return yield* this.#beginConcurrent(call);
+    if (plan === 'commit') return yield* this.#commitConcurrent(call);
+    if (plan === 'lock') yield* this.#takeLock(call.statement.sql);
     const moved = this.#moved;
     if (moved === undefined) return (yield* this.#place(call, undefined)) ?? withoutRows;
     if (call.wantsRows) return yield* moved.query(textOf(call));
@@ -115,6 +133,34 @@ export class Executor {
 
   /** Compiles the first statement from `offset` on. @throws DqliteError */
   *compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
+    const { connection, record } = this.#context;
+    // This pragma acts while it is compiled, and needs the lock that a converted BEGIN IMMEDIATE has not taken.
+    if (connection.concurrent !== undefined && pragmaOf(sql, offset)?.name === 'delete_database') {
+      yield* this.#lockAtOnce(sql.subarray(offset));
+    }
+    try {
+      return yield* this.#compile(sql, offset, purpose);
+    } catch (error) {
+      record.failedToCompile(sql.subarray(offset), error);
+      throw error;
+    }
+  }
+
+  *#lockAtOnce(sql: Uint8Array): Steps {
+    if (this.#context.record.buffer.texts.length > 1) return yield* this.#takeLock(sql);
+    this.rollBack();
+    const cursor = new ParameterCursor(noParameters);
+    try {
+      yield* this.runNext(Buffer.from('BEGIN EXCLUSIVE'), 0, cursor, (statement) =>
+        statement.finalize(),
+      );
+    } catch (error) {
+      this.#concurrent.isLost = true;
+      throw error;
+    }
+  }
+
+  *#compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
     const { connection } = this.#context;
     if (this.compilesElsewhere(sql, offset) && !isBlankFrom(sql, offset)) {
       const { details, taken } = yield* this.#inspect(sql.subarray(offset));
@@ -142,6 +188,7 @@ export class Executor {
 
   /** Rolls back the open transaction. */
   rollBack(): void {
+    this.#concurrent.isLost = false;
     if (this.#moved === undefined) this.#here.rollBack(false);
     else this.#moved.end();
   }
@@ -182,6 +229,10 @@ export class Executor {
     const wantsRows = 'text' in call || call.wantsRows;
     const wanted = streams(call) ? 'stream' : wantsRows ? 'rows' : 'counts';
     try {
+      const { concurrent } = context.connection;
+      if (concurrent !== undefined && 'statement' in call) {
+        return yield* this.#moveConcurrent(call.statement, stopped, wanted, concurrent.version());
+      }
       if (!context.record.buffer.isEmpty) {
         const moved = this.#beginMove();
         yield* moved.repeat(this.#here, stopped.text.sql, stopped.version);
@@ -199,9 +250,80 @@ export class Executor {
   *#inspect(sql: Uint8Array): Steps<Done> {
     const { connection } = this.#context;
     const text = { sql, ...noParameters };
+    const isConcurrent = connection.concurrent !== undefined;
+    const isAlone =
+      connection.autocommit || (isConcurrent && this.#concurrent.readsAlone && onlyReads(sql));
+    if (isConcurrent && !isAlone) yield* this.#takeLock(sql);
     if (this.#moved !== undefined) return yield* this.#moved.inspect(text);
-    if (connection.autocommit) return (yield* inspectOnThread(this.#context, text)).done;
+    if (isAlone) return (yield* inspectOnThread(this.#context, text)).done;
     return yield* this.#beginMove().repeat(this.#here, sql, connection.version);
+  }
+
+  *#beginConcurrent(call: OwnCall): Steps<Answer> {
+    const { connection, record } = this.#context;
+    try {
+      return (
+        (yield* this.#place({ ...call, statement: this.#concurrent.begin() }, undefined)) ??
+        withoutRows
+      );
+    } catch (error) {
+      if (connection.autocommit) record.end();
+      throw error;
+    }
+  }
+
+  /** Libraries do not roll back after a COMMIT that has failed, so a failure ends the transaction. */
+  *#commitConcurrent(call: OwnCall): Steps<Answer> {
+    const { connection, record } = this.#context;
+    const wasViolated = connection.violatesForeignKeys;
+    const table = record.buffer.texts.at(-1)?.table;
+    try {
+      yield* this.#takeLock(call.statement.sql);
+      return yield* this.run(call);
+    } catch (error) {
+      // As in SQLite, the client may still mend a violation that is its own.
+      if (!sessionSurvives(this.#context, error) || (wasViolated && isFailedConstraint(error)))
+        throw error;
+      this.rollBack();
+      if (!isFailedConstraint(error)) throw error;
+      this.#context.onConflict(table ?? '');
+      throw lockedSnapshot();
+    }
+  }
+
+  /** Makes the concurrent transaction an ordinary one, here or on an SQL thread. @param sql the statement that comes next */
+  *#takeLock(sql: Uint8Array): Steps {
+    if ((yield* this.#concurrent.takeLock(true)) !== 'needsThread') return;
+    const moved = this.#beginMove();
+    yield* this.#unlessConflict(moved, moved.repeat(this.#here, sql, this.#context.database.head));
+  }
+
+  *#moveConcurrent(
+    statement: Statement,
+    stopped: Stopped,
+    wanted: Wanted,
+    version: Version,
+  ): Steps<Answer> {
+    if (wanted === 'stream' && this.#concurrent.readsAlone) {
+      yield* this.#concurrent.readOnThread(statement, stopped, version);
+      return sent;
+    }
+    yield* this.#concurrent.takeLock(false);
+    const moved = this.#beginMove();
+    yield* this.#unlessConflict(
+      moved,
+      moved.repeat(this.#here, stopped.text.sql, this.#context.database.head),
+    );
+    return yield* this.#unlessConflict(moved, moved.resume(stopped, wanted));
+  }
+
+  /** Waits for a thread that repeats work of a concurrent transaction on a newer version, where another answer is a conflict. */
+  *#unlessConflict<Result>(moved: MovedTransaction, steps: Steps<Result>): Steps<Result> {
+    try {
+      return yield* steps;
+    } catch (error) {
+      throw moved.differsIn === undefined ? error : this.#concurrent.lose(moved.differsIn);
+    }
   }
 
   #beginMove(): MovedTransaction {

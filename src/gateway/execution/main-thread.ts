@@ -117,7 +117,7 @@ export class MainThread {
       if (!runsAgain) writeAccess.settle();
       connection.confined = false;
       this.rest(connection);
-      if (!runsAgain && connection.autocommit) record.buffer.clear();
+      if (!runsAgain && connection.autocommit) record.end();
     }
   }
 

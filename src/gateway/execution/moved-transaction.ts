@@ -12,6 +12,7 @@ import { admitElsewhere } from './admission.ts';
 import type { Answer, Stopped } from './attempt.ts';
 import { sent } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
+import { sessionSurvives } from './context.ts';
 import type { MainThread } from './main-thread.ts';
 import type { ThreadAnswer, ThreadCall, ThreadRun } from './thread-call.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
@@ -21,6 +22,8 @@ export type Wanted = 'stream' | 'rows' | 'counts' | 'details';
 
 /** An explicit transaction that has moved to an SQL thread. All its statements run there until it ends. */
 export class MovedTransaction {
+  /** See `Ended.differsIn`. */
+  differsIn: string | undefined;
   readonly #context: ExecutionContext;
   readonly #onEnded: () => void;
   /** Undefined until the thread has got the transaction. */
@@ -137,8 +140,9 @@ export class MovedTransaction {
     return call;
   }
 
-  #ran({ hasVersion, open, settings, writing }: Ended): void {
+  #ran({ differsIn, hasVersion, open, settings, writing }: Ended): void {
     const { connection, writeAccess } = this.#context;
+    this.differsIn = differsIn;
     if (!hasVersion && !this.#hadVersion) this.#version = undefined;
     // The thread tells nothing when its transaction is rolled back, but the settings stay.
     if (settings !== undefined) connection.applySettings(settings.filter(outlastsTransaction));
@@ -199,12 +203,9 @@ export class MovedTransaction {
 
   /** The error for a client whose transaction is gone, although `cause` alone would let it think that only a statement has failed. */
   #lostOnTheWay(cause: unknown): unknown {
-    const { isLost, record } = this.#context;
-    // These errors say that the client has to open the database again.
-    if (!(cause instanceof DqliteError) || isLost() || cause.code === 'engineRestarted')
-      return cause;
+    if (!sessionSurvives(this.#context, cause)) return cause;
     if (cause.code !== 'notRepeated') return DqliteError.of('notRepeated', cause.message);
-    record.movesEarly = true;
+    this.#context.record.movesEarly = true;
     return cause;
   }
 }

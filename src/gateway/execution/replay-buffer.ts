@@ -16,6 +16,8 @@ const nothing = new Uint8Array(0);
  * statements takes too long.
  */
 export class ReplayBuffer {
+  /** A read of the concurrent transaction has run on an SQL thread. */
+  hasLongRead = false;
   #texts: RepeatedText[] = [];
   #bytes = 0;
   #hasWritten = false;
@@ -23,7 +25,7 @@ export class ReplayBuffer {
   #block = nothing;
   #used = 0;
 
-  /** The statements so far. Reads before the first write are left out: they have seen only the version, which stays the same. */
+  /** The statements so far. Reads before the first write have seen only the version, so they are only there as checks of a concurrent transaction. */
   get texts(): readonly RepeatedText[] {
     return this.#texts;
   }
@@ -66,7 +68,14 @@ export class ReplayBuffer {
   add(text: RepeatedText, writes: boolean): void {
     this.#hasWritten ||= writes;
     this.#texts.push(text);
-    this.#bytes += text.sql.length + text.values.length + overheadBytes;
+    this.#bytes += bytesOf(text);
+  }
+
+  /** Forgets the statements that only check a newer version. */
+  dropChecks(): void {
+    this.#texts = this.#texts.filter(({ isCheck }) => !isCheck);
+    this.#bytes = this.#texts.reduce((sum, text) => sum + bytesOf(text), 0);
+    this.hasLongRead = false;
   }
 
   /** No transaction is open any more. */
@@ -74,8 +83,13 @@ export class ReplayBuffer {
     if (this.#bytes === 0) return;
     this.#texts = [];
     this.#hasWritten = false;
+    this.hasLongRead = false;
     this.#bytes = 0;
     this.#block = nothing;
     this.#used = 0;
   }
+}
+
+function bytesOf({ sql, values }: RepeatedText): number {
+  return sql.length + values.length + overheadBytes;
 }

@@ -31,6 +31,7 @@ export function longStatement(
 ): LongStatement {
   const { client, connection, database, format, limits } = context;
   const sent = how.kind === 'read' ? stopped?.sentRows : undefined;
+  const isCompared = sent !== undefined || connection.concurrent !== undefined;
   return {
     ...how,
     client,
@@ -45,7 +46,7 @@ export function longStatement(
     state: undefined,
     counts: stopped?.preconditions?.counts ?? connection.counts(),
     sent,
-    seed: sent === undefined ? undefined : stopped?.preconditions?.seed,
+    seed: isCompared ? stopped?.preconditions?.seed : undefined,
     format,
     maxRowsBytes: limits.maxReturningBytes,
   };
@@ -66,12 +67,16 @@ export function* startOnThread(
   return new ThreadCall(context, sqlThreads.run(job(state)), onEnd);
 }
 
-/** Sends the rows of a read from a thread, behind those that the client has already. */
+/** Hears of whole messages with rows before they are sent. */
+type OnRows = (bytes: Uint8Array, rowCount: number) => void;
+
+/** Sends the rows of a read from a thread, behind those that the client has already. False: the client has wanted no more. */
 export function* readOnThread(
   context: ExecutionContext,
   stopped: Stopped,
   version: Version,
-): Steps {
+  onRows?: OnRows,
+): Steps<boolean> {
   const { conditions, connection, database } = context;
   const { touched } = connection;
   const how = { kind: 'read', rows: true, notesPages: touched !== undefined } as const;
@@ -83,14 +88,15 @@ export function* readOnThread(
       ...longStatement(context, stopped.text, version, how, stopped),
       state,
     }));
-    done = yield* call.sendRows();
+    done = yield* call.sendRows(onRows);
+    return done !== undefined;
   } finally {
     database.unpin(version);
     touched?.addAll(done?.touched);
   }
 }
 
-/** Describes the first statement of a text that is too long for the main thread. No transaction is open. */
+/** Describes the first statement of a text that is too long for the main thread, and needs nothing of a transaction. */
 export function* inspectOnThread(context: ExecutionContext, text: BoundText): Steps<ThreadAnswer> {
   const how = { kind: 'inspect', rows: false } as const;
   const call = yield* startOnThread(context, (state) => ({
@@ -151,7 +157,7 @@ export class ThreadCall {
   }
 
   /** Sends the rows of a statement while the thread makes them. Undefined: the client has wanted no more. */
-  *sendRows(): Steps<Done | undefined> {
+  *sendRows(onRows?: OnRows): Steps<Done | undefined> {
     const { conditions, requester, tally } = this.#context;
     try {
       for (;;) {
@@ -159,6 +165,7 @@ export class ThreadCall {
         if (message.type !== 'rows') return message;
         tally.rowsSent += message.rowCount;
         if (!conditions.mayAnswer) yield* conditions.untilMet();
+        onRows?.(message.bytes, message.rowCount);
         requester.answers.send(message.bytes);
         yield* requester.sendSlice('interrupted');
         if (requester.input.interrupted) return undefined;

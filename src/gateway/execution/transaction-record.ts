@@ -1,5 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
+import { endOfStatement } from '../../base/sql-statements.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
+import { noParameters } from '../../protocol/parameters.ts';
 import { RowDigest } from '../../protocol/row-digest.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
 import { isDeterministic } from '../../sql/sqlite-failures.ts';
@@ -27,7 +29,7 @@ export class TransactionRecord {
   /** The rows that the running statement has made for the client. */
   readonly #rows = new RowDigest();
 
-  /** @param hasThreads without SQL threads no statement runs again, and nothing is noted */
+  /** @param hasThreads without SQL threads only concurrent transactions run again */
   constructor(connection: Connection, hasThreads: boolean) {
     this.#connection = connection;
     this.#hasThreads = hasThreads;
@@ -37,7 +39,7 @@ export class TransactionRecord {
   begin(statement: Statement, runsOn: Connection): void {
     this.#rows.reset();
     this.#versionBefore = this.#connection.version;
-    this.#preconditions = this.#hasThreads ? this.#preconditionsOf(statement, runsOn) : undefined;
+    this.#preconditions = this.#mayRepeat() ? this.#preconditionsOf(statement, runsOn) : undefined;
   }
 
   /** The running statement ends, or lets other sessions run. */
@@ -48,7 +50,13 @@ export class TransactionRecord {
   /** The digest for a message with rows. Undefined: nothing will be compared with this message. */
   digestFor(end: 'part' | 'done'): RowDigest | undefined {
     const isCompared = end === 'part' || !this.buffer.isEmpty;
-    return isCompared && this.#hasThreads ? this.#rows : undefined;
+    return isCompared && this.#mayRepeat() ? this.#rows : undefined;
+  }
+
+  /** An SQL thread has sent these messages for the statement that has begun last. */
+  addRows(bytes: Uint8Array, rowCount: number, isLast: boolean): void {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.#rows.add(view, 0, bytes.length, rowCount, isLast);
   }
 
   /** The main thread gives up the running statement. */
@@ -80,6 +88,36 @@ export class TransactionRecord {
     else if (hasSentRows) this.ran(statement, parameters, true);
   }
 
+  /** The compiler has refused the first statement of this text. That tells a concurrent transaction something of its schema. */
+  failedToCompile(sql: Uint8Array, error: unknown): void {
+    const connection = this.#connection;
+    if (!isDeterministic(error) || connection.concurrent === undefined) return;
+    const text = {
+      sql: new Uint8Array(sql.subarray(0, endOfStatement(sql))),
+      ...noParameters,
+      preconditions: {
+        seed: undefined,
+        counts: connection.counts(),
+        settings: connection.settings,
+      },
+      outcome: { rows: undefined, counts: undefined, failure: error.message },
+      table: undefined,
+      hasLongSteps: false,
+      isCheck: true,
+    };
+    this.buffer.add(text, false);
+  }
+
+  /** No transaction is open on the main thread any more. */
+  end(): void {
+    this.buffer.clear();
+    this.#connection.endConcurrent();
+  }
+
+  #mayRepeat(): boolean {
+    return this.#hasThreads || this.#connection.concurrent !== undefined;
+  }
+
   #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
     const { connectionBound, controls, readOnly, volatile } = statement;
     const inTransaction = !this.buffer.isEmpty;
@@ -104,17 +142,19 @@ export class TransactionRecord {
     const preconditions = this.#preconditions;
     const connection = this.#connection;
     const { buffer } = this;
-    if (preconditions === undefined || connection.autocommit || !statement.repeats) return;
-    const { controls, readOnly } = statement;
+    if (preconditions === undefined || connection.autocommit) return;
+    const { controls, hasLongSteps, readOnly, repeats, table } = statement;
     const hasColumns = statement.columnCount > 0;
     const rows = wantsRows && hasColumns ? this.#rows.seen : undefined;
     const isRead = readOnly && hasColumns;
     const isSeen =
       failure !== undefined || (rows !== undefined && (rows.isWhole || rows.rowCount > 0));
-    if (isRead && !(isSeen && buffer.hasWritten)) return;
-    // Without a version, the statement has found nothing in the database. It would see a later version the second time.
-    if (failure !== undefined && connection.version === undefined && !connection.hasTemporary)
-      return;
+    if (isRead ? !isSeen : !repeats) return;
+    // Without a version, a failed statement has found nothing in the database. It would see a later version the second time.
+    const hasNoVersion = connection.version === undefined && !connection.hasTemporary;
+    const isCheck =
+      (isRead && !(repeats && buffer.hasWritten)) || (failure !== undefined && hasNoVersion);
+    if (isCheck && connection.concurrent === undefined) return;
     const counts = isRead || failure !== undefined ? undefined : connection.counts();
     const text = {
       sql: statement.sql,
@@ -122,6 +162,9 @@ export class TransactionRecord {
       values: buffer.copyOf(values),
       preconditions,
       outcome: { rows, counts, failure },
+      table,
+      hasLongSteps,
+      isCheck,
     };
     buffer.add(text, !readOnly && !controls);
   }

@@ -27,6 +27,8 @@ export interface SessionLimits {
   readonly minBudgetChecks: number;
   /** A longer statement is compiled on an SQL thread: compiling takes about a millisecond for each 10 KiB. */
   readonly maxTextBytesHere: number;
+  /** A concurrent transaction that has written more pages takes the write lock: only one transaction of a database may be large. */
+  readonly maxConcurrentPages: number;
   /** A statement that takes longer is reported. 0: none is. */
   readonly slowStatementMs: number;
   /** How much of a statement's text is shown in logs and in the trace. */
@@ -71,6 +73,7 @@ export const defaultSessionLimits: SessionLimits = {
   budgetMs: 3,
   minBudgetChecks: 3,
   maxTextBytesHere: 32 * 1024,
+  maxConcurrentPages: 1024,
   slowStatementMs: 0,
   maxLoggedSqlBytes: 1000,
   maxStalledQueryMs: 60_000,

@@ -110,6 +110,8 @@ export class OpenDatabase {
       record,
       tally: this.tally,
       isLost,
+      convertsBegin: () => machine.settings.of(database.name).transactions === 'concurrent',
+      onConflict: (table) => common.countConflict(textOfName(table)),
       onRan: trace && ((statement) => trace.ran(statement, this)),
     };
     this.executor = new Executor(context, common.readers, engine);

@@ -190,6 +190,6 @@ export class WriteAccess {
 }
 
 /** Others have written since the transaction began. */
-function lockedSnapshot(): DqliteError {
+export function lockedSnapshot(): DqliteError {
   return DqliteError.fromSqlite(busySnapshot, 'database is locked');
 }

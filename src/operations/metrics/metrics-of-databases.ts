@@ -20,7 +20,7 @@ export const databaseMetrics: readonly Metric[] = [
   {
     name: 'dqlited_database_size_bytes',
     type: 'gauge',
-    help: `Size of a database. This and the next two have the first ${MAX_NAMED} databases`,
+    help: `Size of a database. This and the next three have the first ${MAX_NAMED} databases`,
     read: (sample) =>
       named(sample).map(({ name, sizeBytes }) => ({
         labels: { database: name },
@@ -46,5 +46,14 @@ export const databaseMetrics: readonly Metric[] = [
         labels: { database: name },
         value: spentMs / 1000,
       })),
+  },
+  {
+    name: 'dqlited_transaction_conflicts_total',
+    type: 'counter',
+    help: 'Concurrent transactions that have lost, by database and by the table whose answer changed',
+    read: (sample) =>
+      named(sample).flatMap(({ conflicts = [], name }) =>
+        conflicts.map(({ count, table }) => ({ labels: { database: name, table }, value: count })),
+      ),
   },
 ];

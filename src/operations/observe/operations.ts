@@ -64,4 +64,6 @@ export type SubscriptionCounts = {
 export type DatabaseStatus = Readonly<DatabaseUse> & {
   readonly name: string;
   readonly sizeBytes: number;
+  /** Concurrent transactions that have lost, by table. Older servers do not tell. */
+  readonly conflicts?: readonly { readonly table: string; readonly count: number }[];
 };

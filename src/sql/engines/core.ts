@@ -28,6 +28,8 @@ const limitId = { length: 0, likePatternLength: 8 } as const;
 const patternBytes = 50_000;
 const confinedBytes = 4096;
 const confinedPatternBytes = 100;
+/** SQLITE_DBSTATUS_DEFERRED_FKS */
+const deferredForeignKeys = 10;
 
 /** A database of an SQL connection: `main`, `temp`, or the name of an attached one. */
 export interface DatabasePlace {
@@ -346,6 +348,13 @@ export class SqliteCore {
       }
       this.finalize(pointer);
     }
+  }
+
+  /** See `Connection.violatesForeignKeys`. */
+  hasDeferredViolations(connection: number): boolean {
+    const { api, memory } = this.build;
+    api.sqlite3_db_status(connection, deferredForeignKeys, this.#results, this.#results + 4, 0);
+    return memory.readUint32(this.#results) !== 0;
   }
 
   /** SQLite's message for the last error of a connection. */

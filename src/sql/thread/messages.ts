@@ -34,6 +34,11 @@ export interface Outcome {
 export interface RepeatedText extends BoundText {
   readonly preconditions: Preconditions;
   readonly outcome: Outcome;
+  /** See `Statement`. */
+  readonly table: string | undefined;
+  readonly hasLongSteps: boolean;
+  /** The statement runs again only to prove that a concurrent transaction would have seen the same on a newer version. */
+  readonly isCheck: boolean;
 }
 
 /** A statement for an SQL thread. The thread asks nothing back. */
@@ -107,6 +112,8 @@ export interface Ended {
   readonly hasVersion: boolean;
   /** The open transaction has written, and needs the write lock until its end. */
   readonly writing: boolean;
+  /** A repetition has differed from what the client has seen: the table of that statement, or ''. */
+  readonly differsIn?: string | undefined;
   /** The thread has to end: it is slow now, or SQLite has much memory, which it never gives back, or has failed. */
   readonly spent: boolean;
 }

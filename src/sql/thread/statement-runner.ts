@@ -12,7 +12,7 @@ import { isFailedConstraint } from '../sqlite-failures.ts';
 import { isBlankFrom } from '../statement-text.ts';
 import { type Compiled, compileBound, nothingTaken } from './compile-bound.ts';
 import { KeptInsert } from './kept-insert.ts';
-import type { Ended, FromSqlThread, Job, Reason, Taken } from './messages.ts';
+import type { Ended, FromSqlThread, Job, Reason, RepeatedText, Taken } from './messages.ts';
 import { repeatRows, repeatStatement } from './repetition.ts';
 import { type RunningStatement, sendSlice, sendWhole, type Used } from './running-statement.ts';
 
@@ -51,6 +51,8 @@ export class StatementRunner {
   #failedCounts: Counts | undefined;
   /** How many bytes of the text belong to the statements before the failed one. */
   #takenBefore = 0;
+  /** The earlier statement of the transaction that runs again at the moment. */
+  #repeating: RepeatedText | undefined;
 
   constructor(deps: StatementRunnerDependencies) {
     this.#deps = deps;
@@ -134,7 +136,16 @@ export class StatementRunner {
       const failure = expected ? error : DqliteError.of('engineRestarted');
       const counts = this.#failedCounts;
       this.#failedCounts = undefined;
-      this.#deps.post({ type: 'failed', id, ...this.#reasonOf(failure), counts, ...this.#left() });
+      const differsIn = failure.code === 'notRepeated' ? (this.#repeating?.table ?? '') : undefined;
+      this.#repeating = undefined;
+      this.#deps.post({
+        type: 'failed',
+        id,
+        ...this.#reasonOf(failure),
+        counts,
+        differsIn,
+        ...this.#left(),
+      });
     }
   }
 
@@ -184,7 +195,11 @@ export class StatementRunner {
     const used = { view: open.view, connection, isReader: false };
     try {
       connection.onProgress(() => this.#shouldStop(job));
-      restoreSession(connection, job);
+      restoreSession(connection, job, (text) => {
+        this.#repeating = text;
+        repeatStatement(connection, text, job.format);
+        this.#repeating = undefined;
+      });
     } catch (error) {
       discard(used);
       throw error;
@@ -263,13 +278,17 @@ interface OpenView {
 }
 
 /** Makes a new connection what the session's connection was before the statement of the job. */
-function restoreSession(connection: Connection, job: Job): void {
-  const { format, readOnlyFor, state, transaction = [] } = job;
+function restoreSession(
+  connection: Connection,
+  job: Job,
+  repeat: (text: RepeatedText) => void,
+): void {
+  const { readOnlyFor, state, transaction = [] } = job;
   // The transaction may have changed settings: each of its statements brings those that it had.
   const settings = transaction.length > 0 ? [] : (state?.settings ?? []);
   if (state !== undefined) finish(connection.writeState({ ...state, settings }));
   connection.readOnlyFor = readOnlyFor;
-  for (const earlier of transaction) repeatStatement(connection, earlier, format);
+  for (const earlier of transaction) repeat(earlier);
   connection.applySettings(state?.settings ?? []);
   // The main thread has told of these.
   connection.rebuiltTables.length = 0;

@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { LostPageError, PageFault } from '../backing/page-source.ts';
 import { changeCounterAt, presentToSqlite } from '../page-one.ts';
-import type { TouchedPages } from '../versions/touched-pages.ts';
+import { TouchedPages } from '../versions/touched-pages.ts';
 import type { Version } from '../versions/version.ts';
 import { WriteTransaction } from '../versions/write-transaction.ts';
 import type { PagedDatabase, SpeculativeTransaction, WriteRefusal } from './paged-database.ts';
@@ -10,6 +10,14 @@ import { lockLevel, resultCode } from './sqlite-codes.ts';
 
 /** `shouldStop` is asked once in so many reads, less one: a bit mask. */
 const readsPerCheck = 0xff;
+
+/** A transaction that writes without the write lock, on a version of its own. It cannot commit before `continueOnHead`. */
+export interface Concurrent {
+  /** The version that the transaction sees: the one that is committed when it is needed first. */
+  version(): Version;
+  /** How many pages the transaction has written. Undefined: it has not begun to write. */
+  readonly changedPages: number | undefined;
+}
 
 /**
  * The main database file of one SQL connection, as SQLite sees it: a file with a rollback journal. The pages come from the
@@ -41,6 +49,9 @@ export class MainFile {
   #touched: TouchedPages | undefined;
   /** SQLite's cache must be emptied before the next transaction. */
   #dropsCache = false;
+  #isConcurrent = false;
+  /** The version of the concurrent transaction. It stays pinned when SQLite gives up its own lock. */
+  #snapshot: Version | undefined;
   #reads = 0;
   #readsFromFile = 0;
   #refusal: WriteRefusal | undefined;
@@ -66,7 +77,7 @@ export class MainFile {
 
   /** This file holds the write lock of the database. */
   get writing(): boolean {
-    return this.#transaction !== undefined;
+    return this.#transaction !== undefined && !this.#isConcurrent;
   }
 
   /** The open write transaction. */
@@ -83,6 +94,52 @@ export class MainFile {
     this.#touched = touched;
     // This file would not hear of a page that SQLite finds in its cache.
     if (touched !== undefined) this.#dropsCache = true;
+  }
+
+  /** Undefined: no concurrent transaction is open. */
+  get concurrent(): Concurrent | undefined {
+    if (!this.#isConcurrent) return undefined;
+    return { version: () => this.#ownVersion(), changedPages: this.#transaction?.changedPages };
+  }
+
+  /** The next transaction is concurrent, and notes the pages that it touches. */
+  beginConcurrent(): void {
+    assert(this.idle, 'no transaction is open');
+    this.#isConcurrent = true;
+    this.notePages(new TouchedPages());
+  }
+
+  /**
+   * The concurrent transaction becomes an ordinary one on the head. The caller has the write lock, and knows that the head has
+   * all touched pages unchanged: so SQLite's cache and journal are the same as if the transaction had begun there.
+   */
+  continueOnHead(): void {
+    const { database } = this;
+    assert(database.writer === undefined, 'the caller has the write lock');
+    // SQLite counts on from the change counter of the old version, and would take its cache for that of another one.
+    if (this.#version !== database.head) this.#dropsCache = true;
+    this.#unpin();
+    this.#pin(database.head);
+    if (this.#transaction !== undefined) this.#transaction.base = database.head;
+    database.writer = this.#transaction;
+    this.endConcurrent();
+  }
+
+  /** Call it when SQLite has ended the transaction. */
+  endConcurrent(): void {
+    if (!this.#isConcurrent) return;
+    if (this.#snapshot !== undefined) this.database.unpin(this.#snapshot);
+    this.#isConcurrent = false;
+    this.#snapshot = undefined;
+    this.#touched = undefined;
+  }
+
+  #ownVersion(): Version {
+    if (this.#snapshot === undefined) {
+      this.#snapshot = this.database.committed;
+      this.database.pin(this.#snapshot);
+    }
+    return this.#snapshot;
   }
 
   read(memory: Uint8Array, pointer: number, length: number, offset: number): number {
@@ -179,7 +236,8 @@ export class MainFile {
   lock(level: number): number {
     if (level >= lockLevel.shared && this.#level < lockLevel.shared) {
       if (this.database.closed) return resultCode.leadershipLost;
-      this.#pin(this.startsOnHead ? this.database.head : this.database.committed);
+      if (this.#isConcurrent) this.#pin(this.#ownVersion());
+      else this.#pin(this.startsOnHead ? this.database.head : this.database.committed);
       this.#level = lockLevel.shared;
     }
     if (level >= lockLevel.reserved && this.#level < lockLevel.reserved) {
@@ -200,7 +258,9 @@ export class MainFile {
   /** SQLite calls this at the end of a commit, when its pager has written all pages and deleted the journal. */
   commitPhaseTwo(): number {
     if (this.#lost()) return resultCode.leadershipLost;
-    if (this.#transaction !== undefined) this.#transaction.complete = true;
+    if (this.#transaction === undefined) return resultCode.ok;
+    if (this.#isConcurrent) return resultCode.busySnapshot;
+    this.#transaction.complete = true;
     return resultCode.ok;
   }
 
@@ -211,6 +271,7 @@ export class MainFile {
   abandon(): void {
     if (this.#transaction !== undefined) this.#transaction.complete = false;
     this.unlock(lockLevel.none);
+    this.endConcurrent();
   }
 
   /** The version that this file reads, or its write transaction, was dropped when the leadership was lost. */
@@ -224,9 +285,13 @@ export class MainFile {
     if (this.readOnly) return resultCode.readOnly;
     if (this.#lost()) return resultCode.leadershipLost;
     if (!database.store.leading) return resultCode.notLeader;
-    if (database.writer !== undefined) return resultCode.busy;
     const version = this.#version;
     assert(version !== undefined, 'SHARED is taken before RESERVED');
+    if (this.#isConcurrent) {
+      this.#transaction = new WriteTransaction(database, version);
+      return resultCode.ok;
+    }
+    if (database.writer !== undefined) return resultCode.busy;
     // Compare the objects, not their versions: after speculative transactions were dropped, the same version has a new
     // change counter.
     if (version !== database.head) return resultCode.busySnapshot;
@@ -239,7 +304,7 @@ export class MainFile {
     const transaction = this.#transaction;
     assert(transaction !== undefined, 'RESERVED holds a write transaction');
     this.#transaction = undefined;
-    this.database.writer = undefined;
+    if (!this.#isConcurrent) this.database.writer = undefined;
     if (transaction.doomed) this.#failed = true;
     const wrotePages = transaction.changedPages > 0;
     const captured = transaction.end();

@@ -10,10 +10,10 @@ import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-sto
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
 
-/** The pages that the transaction with the write lock has changed. At its end they become the head, or are discarded. */
+/** The pages that a transaction has changed. At its end they become the head, or are discarded. */
 export class WriteTransaction {
-  /** The head of the database when the transaction began. */
-  readonly base: Version;
+  /** The version on which the transaction builds. It is the head when the transaction commits. */
+  base: Version;
   /** The leadership was lost during the transaction. It can only end, and its pages are discarded. */
   doomed = false;
   /** SQLite's pager has finished the commit. */

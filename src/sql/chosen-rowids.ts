@@ -1,0 +1,47 @@
+import { valueCode } from '../protocol/values.ts';
+import type { Connection, Statement } from './engine.ts';
+import { insertOf } from './insert-syntax.ts';
+
+/** Where an INSERT may leave the rowid to SQLite: always, or when one of these parameters is NULL. The first one has the index 1. */
+type Choice = 'always' | readonly number[];
+
+const never: Choice = [];
+const rowidNames = ['rowid', 'oid', '_rowid_'];
+
+/**
+ * Tells before an INSERT runs whether SQLite will choose a rowid for it, which the client then learns. It looks at the text and the
+ * schema only, so an expression that gives NULL counts as a given rowid.
+ */
+export class ChosenRowids {
+  readonly #connection: Connection;
+  #known = new WeakMap<Statement, Choice>();
+  #schemaCookie = 0;
+
+  constructor(connection: Connection) {
+    this.#connection = connection;
+  }
+
+  /** @param types those of the statement's parameters */
+  isChosenBy(statement: Statement, types: Uint8Array): boolean {
+    const { schemaCookie } = this.#connection.database;
+    if (schemaCookie !== this.#schemaCookie) this.#known = new WeakMap();
+    this.#schemaCookie = schemaCookie;
+    const choice = this.#known.get(statement) ?? this.#choiceOf(statement.sql);
+    this.#known.set(statement, choice);
+    return choice === 'always' || choice.some((index) => types[index - 1] === valueCode.null);
+  }
+
+  #choiceOf(sql: Uint8Array): Choice {
+    const insert = insertOf(sql);
+    if (insert === undefined || (insert.schema ?? 'main').toLowerCase() !== 'main') return never;
+    const table = this.#connection.rowidOf(insert.table);
+    if (table === undefined) return never;
+    const { alias, columns } = table;
+    const isRowid = (name: string): boolean =>
+      name === alias || (rowidNames.includes(name) && !columns.includes(name));
+    const place = (insert.columns ?? columns).findIndex(isRowid);
+    if (place < 0) return 'always';
+    const values = insert.rows.map((row) => row[place]);
+    return values.includes('null') ? 'always' : values.filter((value) => typeof value === 'number');
+  }
+}
