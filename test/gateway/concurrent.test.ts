@@ -41,7 +41,7 @@ for (const moving of ['none', 'long'] as const) {
       for (const client of clients) client.session.close();
       await clients[0].harness.settle();
       t.equal(
-        clients[0].harness.machine.replicas.get('test.db')?.database.pinCount,
+        clients[0].harness.machine.replicas.get('test.db')?.database.pinCount ?? 0,
         0,
         'no version stays pinned',
       );

@@ -118,8 +118,8 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/sql/thread/statement-runner.ts',
     patches: [
       {
-        find: 'for (const earlier of transaction) repeatStatement(',
-        replace: 'for (const earlier of transaction.slice(0, 1)) repeatStatement(',
+        find: 'for (const earlier of transaction) repeat(',
+        replace: 'for (const earlier of transaction.slice(0, 1)) repeat(',
       },
     ],
     why: 'a transaction commits without its first writes',
