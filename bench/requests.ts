@@ -51,6 +51,7 @@ const gateway = new Gateway({
   cluster: {
     findLeader: async () => undefined,
     memberLogs: async () => [],
+    feedPiece: () => Promise.reject(new Error('this server has no feeds')),
     newestEntry: async () => machine.newestEntry,
     report: plainReport,
     serverAt: async () => undefined,

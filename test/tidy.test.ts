@@ -46,7 +46,8 @@ const imports = {
   'cluster/consensus': 'protocol raft replica storage gateway/ports runtime/process cluster/peers',
   'operations/observe':
     'protocol raft storage gateway/ports security/certificates operations/settings runtime/process security/tls cluster/peers cluster/consensus',
-  'operations/offline': 'protocol raft storage archive runtime/process cluster/consensus',
+  feed: 'protocol storage vfs replica changes formats client runtime/slices operations/observe',
+  'operations/offline': 'feed protocol raft storage archive runtime/process cluster/consensus',
   'runtime/sql-threads': 'native storage vfs sql gateway/ports runtime/process',
   'frontends/dqlite':
     'protocol native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls operations/observe',
@@ -68,7 +69,7 @@ const imports = {
   sessions: 'protocol gateway/ports gateway client formats runtime/slices',
   live: 'protocol vfs replica gateway/ports gateway/sessions sessions formats runtime/slices operations/observe',
   'frontends/http':
-    'live sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
+    'feed sql live sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
   kysely: '',
   'operations/backup':
     'protocol threads native vfs replica archive runtime/process operations/observe cluster/raft-thread',

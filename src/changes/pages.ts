@@ -7,11 +7,11 @@ export interface Pages {
     numbers: readonly number[],
     target: Uint8Array,
     offset: number,
-  ): Promise<void> | undefined;
+  ): Promise<unknown> | undefined;
 }
 
 /** Generators yield this between their results. A promise: await it before the next step. Undefined: a moment at which the caller may give way. */
-export type Wait = Promise<void> | undefined;
+export type Wait = Promise<unknown> | undefined;
 
 /** The pages are not what the schema says. A client can cause this with `PRAGMA writable_schema`. */
 export class DamagedDatabaseError extends Error {

@@ -256,6 +256,16 @@ export interface ServerSettings {
    */
   readonly scrubInterval?: number | string;
   /**
+   * How long the change feeds keep a commit.
+   * Default: `1 day`
+   */
+  readonly changesKeep?: number | string;
+  /**
+   * Disk space for all change feeds; beyond it the oldest commits leave early.
+   * Default: `1GiB`
+   */
+  readonly changesMaxSize?: number | string;
+  /**
    * Where the cluster keeps its archive, from which every moment can be restored.
    * A directory, or s3://BUCKET/PATH. Give all servers the same value: see docs/backup.md.
    * Default: no archive

@@ -48,6 +48,7 @@ const checkedDumpSchema = extensionSchema + 2;
 /** The same for DESCRIBE. */
 const pageSchema = extensionSchema + 1;
 const settingsSchema = extensionSchema + 2;
+const changesSchema = extensionSchema + 4;
 
 /** What a server adds to CONNECT. Older versions send only the name of the cluster, or that and the id. */
 interface MeantServer {
@@ -320,6 +321,19 @@ export const requestTable = {
     schemas: [settingsSchema + 1],
     doc: 'The same, after it has changed one of them.',
     fields: { format: uint64, filename: nameText, name: text, value: text },
+  },
+  changes: {
+    type: 18,
+    schemas: [changesSchema],
+    doc: 'A server asks for records of a change feed that it lacks: of the segment with the entry `index`, from `offset` on if that is `segment`.',
+    fields: {
+      format: uint64,
+      filename: nameText,
+      history: text,
+      index: count64,
+      segment: count64,
+      offset: count64,
+    },
   },
   weight: {
     type: 19,

@@ -220,6 +220,12 @@ export const responseTable = {
     doc: 'Answers SETTINGS and CHANGE_SETTING.',
     fields: { settings: listOf(structOf({ name: text, value: text })) },
   },
+  changes: {
+    type: 10,
+    schemas: [extensionSchema + 3],
+    doc: 'Answers CHANGES with `found`, `expired`, `lacking` or `behind`.',
+    fields: { outcome: text, segment: count64, from: count64, mark: count64, records: blob },
+  },
 } as const;
 
 /**

@@ -98,6 +98,7 @@ export class Daemon {
       raft,
       dial,
       signal: this.#stopping.signal,
+      feedPiece: (request) => replication.feeds.piece(request),
       report: async (proposal) => this.#duties.comparison.addTo(await entry.report(proposal)),
     });
     const gateway = createGateway(deps, {

@@ -140,6 +140,7 @@ export class FrontEnds {
       config,
       dial,
       gateway,
+      feeds: this.#modules.replication.feeds,
       logger,
       operations,
       invitations,

@@ -6,6 +6,7 @@ import { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
 import { findPage } from '../cluster/scrub/lost-pages.ts';
 import { Repairs } from '../cluster/scrub/repairs.ts';
 import { Scrub } from '../cluster/scrub/scrub.ts';
+import { Feeds } from '../feed/feeds.ts';
 import { openTrace } from '../operations/observe/trace-writer.ts';
 import type { Transition } from '../raft/events.ts';
 import { SqlStateMachine } from '../replica/state-machine.ts';
@@ -23,6 +24,7 @@ import { archiveChannel } from './start-archive.ts';
 export interface Replication {
   readonly store: PageStore;
   readonly machine: SqlStateMachine;
+  readonly feeds: Feeds;
   readonly raft: RaftThread;
   readonly place: PlaceInCluster;
   readonly scrub: Scrub;
@@ -63,6 +65,15 @@ export async function createReplication(
     wallClockMs: () => Date.now(),
     trace: trace.sql,
   });
+  const feeds = await Feeds.open({
+    directory: directory.path,
+    retention: { keepMs: config.changesKeep, maxBytes: config.changesMaxSize },
+    machine,
+    cluster: async () => (await directory.founding())?.cluster,
+    others: () => members().filter(({ id }) => id !== identity.id),
+    dial,
+    logger,
+  });
   const place = new PlaceInCluster(identity, directory, logger);
   const raft: RaftThread = new RaftThread(raftOptions, { machine, onTransition, logger, fatal });
   machine.proposeTo(raft.proposer);
@@ -81,7 +92,7 @@ export async function createReplication(
   access.changes.add(updatePeerTls);
   tls?.changes.add(updatePeerTls);
   let hasWithdrawn = false;
-  return { store, machine, raft, place, scrub, trace, log: log?.port2 };
+  return { store, machine, feeds, raft, place, scrub, trace, log: log?.port2 };
 
   function onTransition(transition: Transition): void {
     const { configuration, contradiction } = transition;
@@ -107,8 +118,9 @@ export async function createReplication(
 }
 
 /** Ends the Raft thread, and closes the files of the pages. */
-export async function stopReplication({ place, raft, store }: Replication): Promise<void> {
+export async function stopReplication({ feeds, place, raft, store }: Replication): Promise<void> {
   await raft.stop();
+  await feeds.stop();
   store.memory.checkpoint?.closeAtEnd();
   await place.written();
 }

@@ -142,6 +142,7 @@ const noCluster: ClusterView = {
   findLeader: never,
   newestEntry: never,
   memberLogs: never,
+  feedPiece: never,
   serverAt: never,
   isConnected: never,
   report: never,

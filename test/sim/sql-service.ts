@@ -94,6 +94,7 @@ export class SqlService implements Service {
       cluster: {
         findLeader: async () => undefined,
         memberLogs: async () => [],
+        feedPiece: () => Promise.reject(new Error('this server has no feeds')),
         newestEntry: this.#askLeader,
         report: plainReport,
         serverAt: async () => undefined,

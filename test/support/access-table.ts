@@ -93,6 +93,14 @@ export const rows: Readonly<Record<string, Row>> = {
     send: frame(18, Buffer.concat([uint64(0), text('shop'), uint64(1)]), 129),
     allowed: ['server'],
   },
+  changes: {
+    send: frame(
+      18,
+      Buffer.concat([uint64(0), text('shop'), text(''), ...[1, 0, 0].map((n) => uint64(n))]),
+      132,
+    ),
+    allowed: ['server'],
+  },
   'settings shop': {
     send: frame(18, Buffer.concat([uint64(0), text('shop')]), 130),
     allowed: readers,

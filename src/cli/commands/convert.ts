@@ -13,7 +13,7 @@ export function addConvertCommand(program: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-dqlited can use the directory again, too. It needs no command for that.
+dqlited can use the directory again, too. It needs no command for that. The stored change feeds are removed.
 
 Example:
   dqlited convert /var/lib/dqlited --to c`,

@@ -55,6 +55,7 @@ function reportText(report: DirectoryReport): string {
   }
   if (report.segments.length > 0) parts.push(segmentTable(report));
   if (report.snapshots.length > 0) parts.push(snapshotTable(report));
+  if (report.feeds.length > 0) parts.push(feedTable(report));
   parts.push(findingsText(report));
   return parts.join('\n');
 }
@@ -87,6 +88,16 @@ function snapshotTable({ snapshots }: DirectoryReport): string {
   return textTable(['SNAPSHOT', 'INDEX', 'TERM', 'BYTES', 'FORM', 'STATE'], rows);
 }
 
+function feedTable({ feeds }: DirectoryReport): string {
+  const rows = feeds.map(({ database, from, to, bytes }) => [
+    escaped(database),
+    String(from),
+    String(to),
+    String(bytes),
+  ]);
+  return textTable(['CHANGE FEED', 'AFTER ENTRY', 'UP TO', 'BYTES'], rows);
+}
+
 function findingsText({ findings }: DirectoryReport): string {
   if (findings.length === 0) return 'no problems found\n';
   return findings
@@ -98,7 +109,8 @@ function findingsText({ findings }: DirectoryReport): string {
 }
 
 function reportJson(report: DirectoryReport): Json {
-  const { checkpoint, configuration, findings, identity, segments, snapshots, ...plain } = report;
+  const { checkpoint, configuration, feeds, findings, identity, segments, snapshots, ...plain } =
+    report;
   return {
     ...plain,
     identity: identity && { ...identity },
@@ -120,6 +132,7 @@ function reportJson(report: DirectoryReport): Json {
       compressed,
       damage: damage?.what,
     })),
+    feeds: feeds.map((feed) => ({ ...feed })),
     findings: findings.map(({ severity, path, offset, what, nextStep }) => ({
       severity,
       path,

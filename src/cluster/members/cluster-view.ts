@@ -17,7 +17,7 @@ import { NewestEntryQuestions } from './newest-entry.ts';
 const REPORT_TIMEOUT_MS = 2000;
 
 /** The dependencies of `clusterView`. */
-export interface ClusterViewDependencies extends Pick<ClusterView, 'report'> {
+export interface ClusterViewDependencies extends Pick<ClusterView, 'feedPiece' | 'report'> {
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
@@ -35,6 +35,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const newestEntry = new NewestEntryQuestions({ consensus, dial, signal });
   return {
     report,
+    feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {
       const inTime = () => AbortSignal.any([signal, AbortSignal.timeout(REPORT_TIMEOUT_MS)]);

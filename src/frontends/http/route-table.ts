@@ -1,5 +1,6 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { Feeds } from '../../feed/feeds.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { LiveQueries } from '../../live/live-queries.ts';
 import type { Subscriptions } from '../../live/subscriptions.ts';
@@ -24,6 +25,7 @@ import { namedDatabase } from './named-database.ts';
 import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
 import { answerTooLarge } from './sql/answer-size.ts';
+import { changesRoutes } from './subscriptions/changes-routes.ts';
 import { liveRoutes } from './subscriptions/live-routes.ts';
 import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
@@ -33,6 +35,7 @@ export interface ServerView {
   readonly config: Config;
   /** Connects to other servers. */
   readonly dial: Dial;
+  readonly feeds: Feeds;
   readonly gateway: Gateway;
   readonly logger: Logger;
   readonly operations: Operations;
@@ -90,6 +93,7 @@ export function routeTable(
     ...libsqlRoutes(libsql),
     ...dumpRoutes(libsql),
     ...liveRoutes({ queries, sessions, subscriptions }),
+    ...changesRoutes({ feeds: server.feeds, shared: gateway.shared, subscriptions }),
     ...databaseRoutes({ address, audit: server.access.audit, dial: server.dial, gateway, links }),
   ];
   const mayRedirect = config.httpOnMainPort && !config.databaseByHost;

@@ -130,6 +130,7 @@ const needs: {
   actFor: 'raft',
   actForToken: 'raft',
   page: 'raft',
+  changes: 'raft',
   logIn: 'nothing',
 };
 

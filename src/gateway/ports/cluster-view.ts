@@ -1,7 +1,8 @@
 import type { ServerId } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
-import type { MemberLog } from '../../protocol/responses.ts';
+import type { RequestOf } from '../../protocol/requests.ts';
+import type { MemberLog, ResponseOf } from '../../protocol/responses.ts';
 import type { Transition } from '../../raft/events.ts';
 
 /** Id and address of a leader. */
@@ -32,4 +33,6 @@ export interface ClusterView {
   isConnected(id: ServerId): Promise<boolean>;
   /** What this server tells another server about itself. @param proposal the cluster that the other server wants to found */
   report(proposal: Founding | undefined): Promise<Report>;
+  /** The records of a change feed for which another server asks. */
+  feedPiece(request: RequestOf<'changes'>): Promise<ResponseOf<'changes'>>;
 }

@@ -7,7 +7,7 @@ import {
   toWireJson,
 } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
-import { type MemberLog, olderResponses } from '../../protocol/responses.ts';
+import { type MemberLog, olderResponses, type ResponseOf } from '../../protocol/responses.ts';
 import { roleOfClient } from '../../protocol/roles.ts';
 import type { Change, Transition } from '../../raft/events.ts';
 import type { Leader } from '../ports/cluster-view.ts';
@@ -105,6 +105,17 @@ export function page(session: Session, { filename, format, number }: RequestOf<'
   const slot = number > 0 ? database?.slotOf(number, database.committed) : undefined;
   const content = (slot && database?.store.memory.tryRead(slot)) || Buffer.alloc(0);
   session.reply({ kind: 'page', content });
+}
+
+/** Another server lacks a range of a change feed. */
+export function* changes(session: Session, request: RequestOf<'changes'>): Steps {
+  if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
+  let piece: ResponseOf<'changes'> | undefined;
+  const answer = session.shared.cluster.feedPiece(request).then((found) => {
+    piece = found;
+  });
+  yield* session.task.pause((task) => waitForPromise(answer, task, 'the disk'), undefined);
+  if (piece !== undefined) session.reply(piece);
 }
 
 export function weight(session: Session, request: RequestOf<'weight'>): undefined {

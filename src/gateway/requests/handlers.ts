@@ -5,6 +5,7 @@ import type { Steps } from '../waiting/task.ts';
 import {
   add,
   assign,
+  changes,
   cluster,
   describe,
   forceAssign,
@@ -83,6 +84,7 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   describe,
   inquire,
   page,
+  changes,
   settings,
   changeSetting,
   weight,

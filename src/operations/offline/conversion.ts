@@ -1,5 +1,5 @@
-import { stat } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { rm, stat } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
@@ -7,6 +7,7 @@ import { partPlaceOf } from '../../protocol/commands.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
+import { changesFolderName } from '../../storage/directory/file-names.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 
@@ -30,6 +31,8 @@ export async function convertToC(path: string): Promise<Identity | undefined> {
       );
     }
     await replaceCheckpoint(directory.path);
+    // C dqlite would neither continue the change feeds nor let them expire.
+    await rm(join(directory.path, changesFolderName), { recursive: true, force: true });
     return identity;
   } finally {
     await directory.close();

@@ -1,9 +1,16 @@
 import { resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
+import { type FeedReport, inspectFeeds } from '../../feed/inspect.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
-import { type DirectoryReport, inspectDirectory } from '../../storage/recovery/inspect.ts';
+import {
+  inspectDirectory,
+  type DirectoryReport as LogReport,
+} from '../../storage/recovery/inspect.ts';
 
-export type { DirectoryReport } from '../../storage/recovery/inspect.ts';
+/** What a data directory holds, and what is wrong with it. */
+export interface DirectoryReport extends LogReport {
+  readonly feeds: readonly FeedReport[];
+}
 
 /**
  * Reads all files of a data directory, and reports their contents and all damage. Changes nothing.
@@ -11,7 +18,9 @@ export type { DirectoryReport } from '../../storage/recovery/inspect.ts';
  */
 export async function inspectDataDirectory(directory: string): Promise<DirectoryReport> {
   try {
-    return await inspectDirectory(new NodeDisk(), resolve(directory));
+    const report = await inspectDirectory(new NodeDisk(), resolve(directory));
+    const { feeds, findings } = await inspectFeeds(report.directory);
+    return { ...report, feeds, findings: [...report.findings, ...findings] };
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code !== 'ENOENT' && code !== 'ENOTDIR') throw error;

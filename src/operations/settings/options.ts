@@ -132,6 +132,18 @@ export const settings = {
     doc: 'How often the server reads all of its files to find what the disk has lost; 0: never',
     note: 'The first time is an hour after its start. Damage is repaired from memory or other servers.',
   }),
+  changesKeep: setting({
+    kind: duration(1000, 365 * 24 * hour),
+    fallback: 24 * hour,
+    group: 'storage',
+    doc: 'How long the change feeds keep a commit',
+  }),
+  changesMaxSize: setting({
+    kind: size(64 * 1024, 1024 * gibibyte),
+    fallback: gibibyte,
+    group: 'storage',
+    doc: 'Disk space for all change feeds; beyond it the oldest commits leave early',
+  }),
   ...backupSettings,
   busyTimeout: setting({
     kind: time('MS', 0, hour),

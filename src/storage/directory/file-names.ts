@@ -40,6 +40,9 @@ const snapshotPattern = /^snapshot-(\d+)-(\d+)-(\d+)(\.meta)?$/;
 /** The file that makes starts quick. */
 export const checkpointName = 'checkpoint';
 
+/** The folder of the change feeds: see src/feed/folder-index.ts. Recovery leaves it alone. */
+export const changesFolderName = 'changes';
+
 /** What has arrived of a snapshot from the leader. Recovery leaves it alone. */
 export const arrivingName = 'arriving';
 /** What an interrupted transfer has left. Recovery leaves it alone. */

@@ -5,7 +5,7 @@ import { createFolder } from '../disk/create-folder.ts';
 import { keepOwner, NodeDisk } from '../disk/node-disk.ts';
 import { identityNames, readOptional, replace } from './app-files.ts';
 import { commitNoteName } from './commit-note.ts';
-import { parseFileName } from './file-names.ts';
+import { changesFolderName, parseFileName } from './file-names.ts';
 
 /**
  * A server whose data differs from that of its cluster moves its log and its snapshots into a folder of the data directory:
@@ -39,6 +39,7 @@ const markName = 'aside.json';
 const recordName = 'why.json';
 const folderPrefix = 'aside-';
 const movedKinds: readonly string[] = ['closed', 'open', 'snapshot', 'snapshotMeta', 'checkpoint'];
+const movedNames: readonly string[] = [commitNoteName, changesFolderName];
 
 /** Makes the next `finishAside` move the files. The server may still use them. */
 export async function markAside(directory: string, record: AsideRecord): Promise<void> {
@@ -69,7 +70,7 @@ export async function finishAside(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
     const { kind } = parseFileName(name);
     const [from, to] = [join(directory, name), join(folder, name)];
-    if (movedKinds.includes(kind) || name === commitNoteName) await rename(from, to);
+    if (movedKinds.includes(kind) || movedNames.includes(name)) await rename(from, to);
     else if (kind === 'metadata' || identityNames.includes(name)) {
       await replace(to, await readFile(from));
     }

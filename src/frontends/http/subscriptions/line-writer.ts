@@ -14,6 +14,9 @@ const WRITE_WORK = 2048;
 /** The long lines that are on their way, and who sends them. A line counts once, however many clients get it. */
 const longLines = new WeakMap<Buffer, { memory: HeldMemory; responses: Set<ServerResponse> }>();
 
+/** The text before and behind a JSON value. */
+export type Frame = readonly [opening: string, closing: string];
+
 /** Writes JSON values as lines, or as server-sent events when the client has asked for those. */
 export class LineWriter {
   /** Since when the client has read nothing, although there is something. Undefined: it keeps up. */
@@ -31,10 +34,15 @@ export class LineWriter {
     );
   }
 
-  /** Resolves when there is room for the next line. @throws HttpError when the memory for clients is used up */
-  async line(json: string | Buffer, id: string | undefined, ended: AbortSignal): Promise<void> {
+  /** See `Stream.frame`. */
+  frame(id: string | undefined): Frame {
     const field = id === undefined ? '' : `id: ${id}\n`;
-    const [opening, closing] = this.#sendsEvents ? [`${field}data: `, '\n\n'] : ['', '\n'];
+    return this.#sendsEvents ? [`${field}data: `, '\n\n'] : ['', '\n'];
+  }
+
+  /** Resolves when there is room for the next line. @throws HttpError when the memory for clients is used up */
+  async write(json: string | Buffer, [opening, closing]: Frame, ended: AbortSignal): Promise<void> {
+    if (json.length <= PIECE_BYTES && closing === '') return this.#write(json, ended);
     if (json.length <= PIECE_BYTES) return this.#write(`${opening}${json}${closing}`, ended);
     const bytes = typeof json === 'string' ? Buffer.from(json) : json;
     const release = this.#hold(bytes);

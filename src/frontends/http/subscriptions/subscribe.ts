@@ -7,7 +7,7 @@ import type { Exchange } from '../exchange.ts';
 import { memoryUsedUp } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
 import { failureOf } from '../plain/failure.ts';
-import { LineWriter } from './line-writer.ts';
+import { type Frame, LineWriter } from './line-writer.ts';
 
 /** What a client subscribes to. */
 export interface Subject {
@@ -21,11 +21,14 @@ export interface Subject {
 export interface Stream {
   /** Aborted at the end: the client has left or has lost its rights, an operator has ended it, or the server stops. */
   readonly signal: AbortSignal;
-  /**
-   * Sends one JSON value, which has no line feed. Resolves when there is room for the next one, and rejects after the end.
-   * @param id of the server-sent event: a browser that connects again sends the last one as `Last-Event-ID`
-   */
-  send(json: string | Buffer, id?: string): Promise<void>;
+  /** The status of the answer has left. */
+  readonly hasBegun: boolean;
+  /** Sends one JSON value, which has no line feed. Resolves when there is room for the next one, and rejects after the end. */
+  send(json: string | Buffer): Promise<void>;
+  /** The same for `count` values with their frames. */
+  sendLines(lines: Buffer, count: number): Promise<void>;
+  /** @param id of the server-sent event: a browser that connects again sends the last one as `Last-Event-ID` */
+  frame(id: string | undefined): Frame;
   /** Shows the client and proxies that the connection lives, with something that readers skip. The answer has begun then. */
   heartbeat(): void;
 }
@@ -118,15 +121,31 @@ class HttpSubscription implements Stream, Subscription {
     throw new HttpError(503, 'TOO_MANY_SUBSCRIPTIONS', message);
   }
 
-  async send(json: string | Buffer, id?: string): Promise<void> {
+  get hasBegun(): boolean {
+    return this.#exchange.response.headersSent;
+  }
+
+  frame(id: string | undefined): Frame {
+    return this.#writer.frame(id);
+  }
+
+  send(json: string | Buffer): Promise<void> {
+    return this.#send(json, this.frame(undefined), 1);
+  }
+
+  sendLines(lines: Buffer, count: number): Promise<void> {
+    return this.#send(lines, ['', ''], count);
+  }
+
+  async #send(text: string | Buffer, frame: Frame, lines: number): Promise<void> {
     this.#checkRights();
     if (this.#exchange.request.method === 'HEAD' && !this.signal.aborted) {
       this.#writer.begin();
       this.end(undefined);
     }
     this.signal.throwIfAborted();
-    this.#subscriptions.counts[this.kind].lines++;
-    await this.#writer.line(json, id, this.signal);
+    this.#subscriptions.counts[this.kind].lines += lines;
+    await this.#writer.write(text, frame, this.signal);
   }
 
   heartbeat(): void {

@@ -1,0 +1,163 @@
+import { Connection } from '../../packages/client/src/connection.ts';
+import { ClientError } from '../../packages/client/src/errors.ts';
+import type { Dial } from '../../packages/client/src/socket.ts';
+import type { Server } from '../protocol/log.ts';
+import type { FeedLog, Range } from './feed-log.ts';
+import type { FeedFolder } from './folder.ts';
+import type { Outcome, Piece } from './pieces.ts';
+import { DamagedFeedError, decodeRecords } from './record.ts';
+import type { Segment } from './segment.ts';
+
+/** The dependencies of `Backfill`. */
+export interface BackfillDependencies {
+  /** The members without this server. */
+  readonly others: () => readonly Server[];
+  readonly dial: Dial;
+  readonly folder: Pick<FeedFolder, 'newSegment'>;
+  readonly historyOf: (database: string) => Promise<string>;
+  /** Called when gaps have become smaller. */
+  readonly onFilled: () => void;
+}
+
+const connectWithinMs = 1000;
+const answerWithinMs = 10_000;
+/** A record has at least one row, which is never split. */
+const maxAnswerBytes = 2 ** 32;
+/** The pause before gaps are tried again that no server could fill. */
+const retryAfterMs = 5000;
+
+/**
+ * Fills the gaps of the feeds from other servers, the newest first, one segment at a time. A server does so without a reader, too: otherwise a
+ * range would be lost when all servers are replaced one after another.
+ */
+export class Backfill {
+  readonly #deps: BackfillDependencies;
+  readonly #steps = new Map<FeedLog, Promise<boolean>>();
+  readonly #stopping = new AbortController();
+  /** A server that has not answered is asked last. */
+  readonly #silent = new Set<string>();
+  #filling: Promise<void> | undefined;
+  #retryAt = 0;
+
+  constructor(deps: BackfillDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Fills these logs in the background, unless that is under way. */
+  fillAll(logs: readonly FeedLog[]): void {
+    if (this.#filling !== undefined || performance.now() < this.#retryAt) return;
+    const incomplete = logs.filter((log) => log.gapAfter(log.floor) !== undefined);
+    if (incomplete.length === 0) return;
+    this.#filling = this.#fill(incomplete).finally(() => {
+      this.#filling = undefined;
+    });
+  }
+
+  /**
+   * Makes the newest gap smaller, or raises the floor above it when no server has it. Resolves with false when a server that may have it
+   * does not answer.
+   */
+  step(log: FeedLog): Promise<boolean> {
+    let step = this.#steps.get(log);
+    if (step === undefined) {
+      step = this.#step(log).finally(() => this.#steps.delete(log));
+      this.#steps.set(log, step);
+    }
+    return step;
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await Promise.all([this.#filling, ...this.#steps.values()]);
+  }
+
+  async #fill(logs: readonly FeedLog[]): Promise<void> {
+    let steps = 0;
+    for (const log of logs) {
+      while (log.gapAfter(log.floor) !== undefined && (await this.step(log))) steps++;
+      if (log.gapAfter(log.floor) !== undefined) this.#retryAt = performance.now() + retryAfterMs;
+    }
+    if (steps > 0) this.#deps.onFilled();
+  }
+
+  async #step(log: FeedLog): Promise<boolean> {
+    const gap = log.gapAfter(log.floor);
+    if (gap === undefined) return true;
+    const rank = ({ address }: Server): number => Number(this.#silent.has(address));
+    const outcomes = new Set<Outcome>();
+    for (const { address, role } of this.#deps.others().toSorted((a, b) => rank(a) - rank(b))) {
+      const outcome = await this.#ask(address, log, gap);
+      if (outcome === 'found') return true;
+      // A spare gets no entries, and would be behind for ever.
+      if (role !== 'spare') outcomes.add(outcome);
+    }
+    if (this.#stopping.signal.aborted) return false;
+    if (outcomes.has('behind') && !outcomes.has('expired')) return false;
+    log.raiseFloor(gap.to);
+    return true;
+  }
+
+  async #ask(address: string, log: FeedLog, gap: Range): Promise<Outcome> {
+    let connection: Connection | undefined;
+    try {
+      const signal = this.#within(connectWithinMs);
+      connection = await Connection.open(address, signal, this.#deps.dial, maxAnswerBytes);
+      const outcome = await this.#copy(connection, log, gap);
+      this.#silent.delete(address);
+      return outcome;
+    } catch (error) {
+      if (!(error instanceof ClientError || error instanceof DamagedFeedError)) throw error;
+      // C servers and earlier releases do not know the request.
+      const isRefusal = 'code' in error && (error.code === 'refused' || error.code === 'protocol');
+      if (isRefusal && connection !== undefined) return 'lacking';
+      this.#silent.add(address);
+      return 'behind';
+    } finally {
+      connection?.close();
+    }
+  }
+
+  /** Copies the part of the gap that the other server has in one segment. */
+  async #copy(connection: Connection, log: FeedLog, gap: Range): Promise<Outcome> {
+    const { folder, historyOf } = this.#deps;
+    const history = await historyOf(log.database);
+    const ask = (segment: number, offset: number): Promise<Piece> => {
+      const place = { filename: log.database, history, index: gap.to, segment, offset };
+      const signal = this.#within(answerWithinMs);
+      return connection.ask({ kind: 'changes', format: 0n, ...place }, 'changes', signal);
+    };
+    const first = await ask(0, 0);
+    if (first.outcome !== 'found') return first.outcome as Outcome;
+    const from = Math.max(first.from, gap.from);
+    const copy = folder.newSegment({ from, to: gap.to, mark: first.mark });
+    try {
+      for (let piece = first, offset = 0; await copyPiece(piece, copy); ) {
+        offset += piece.records.length;
+        piece = await ask(first.segment, offset);
+        if (piece.segment !== first.segment) await copy.remove();
+      }
+      await copy.sync();
+    } catch (error) {
+      await copy.remove();
+      throw error;
+    }
+    if (copy.isRemoved) return 'behind';
+    log.fill(copy);
+    return 'found';
+  }
+
+  #within(ms: number): AbortSignal {
+    return AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(ms)]);
+  }
+}
+
+/** Appends the records that belong to the range of `copy`. Returns whether more of them may follow. */
+async function copyPiece({ records: bytes }: Piece, copy: Segment): Promise<boolean> {
+  const records = decodeRecords(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+  for (const record of records) {
+    if (record.index > copy.to) return false;
+    if (record.index > copy.from) await copy.append(record);
+    else [copy.mark, copy.lastMark] = [record.mark, record.mark];
+  }
+  return records.length > 0 && !copy.isRemoved;
+}

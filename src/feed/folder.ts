@@ -1,0 +1,103 @@
+import { readdir, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { changesFolderName } from '../storage/directory/file-names.ts';
+import { createFolder } from '../storage/disk/create-folder.ts';
+import { NodeDisk } from '../storage/disk/node-disk.ts';
+import { indexName, readIndex, type StoredFeed, writeIndex } from './folder-index.ts';
+import { DamagedFeedError } from './record.ts';
+import { Segment, type SegmentFolder, type SegmentState } from './segment.ts';
+
+/** A feed whose segments are open. */
+export interface OpenFeed extends StoredFeed {
+  readonly segments: readonly Segment[];
+}
+
+/** The folder with the feeds of a server: see folder-index.ts. A server whose databases never had a feed has none. */
+export class FeedFolder implements SegmentFolder {
+  readonly onFailure: SegmentFolder['onFailure'];
+  readonly #directory: string;
+  readonly #path: string;
+  #lastFile = 0;
+  #hasFeeds = false;
+  #saved: Promise<void> = Promise.resolve();
+
+  /** @param directory the data directory */
+  constructor(directory: string, onFailure: SegmentFolder['onFailure']) {
+    this.#directory = directory;
+    this.#path = join(directory, changesFolderName);
+    this.onFailure = onFailure;
+  }
+
+  pathOf(file: number): string {
+    return join(this.#path, String(file));
+  }
+
+  create(): Promise<void> {
+    return createFolder(this.#path, 0o700);
+  }
+
+  /** A segment for the commits above `from`, of which there are none up to `to`. */
+  newSegment({ from, mark, to }: Pick<SegmentState, 'from' | 'mark' | 'to'>): Segment {
+    const empty = { bytes: 0, lastIndex: from, lastMark: mark, lastTimeMs: 0 };
+    return new Segment(this, { file: ++this.#lastFile, from, to, mark, ...empty });
+  }
+
+  /** Reads the index, and removes the files that it does not name. Segments whose files are missing or short are left out. */
+  async load(): Promise<OpenFeed[]> {
+    const stored = await readIndex(this.#path).catch((error: unknown) => {
+      if (!(error instanceof DamagedFeedError)) throw error;
+      this.onFailure(join(this.#path, indexName), error);
+      return undefined;
+    });
+    const unused = new Set(await readdir(this.#path).catch(() => []));
+    const feeds: OpenFeed[] = [];
+    for (const feed of stored ?? []) {
+      const segments: Segment[] = [];
+      for (const state of feed.segments) {
+        this.#lastFile = Math.max(this.#lastFile, state.file);
+        if (!(await this.#hasFileOf(state))) continue;
+        segments.push(new Segment(this, state));
+        if (state.bytes > 0) unused.delete(String(state.file));
+      }
+      feeds.push({ ...feed, segments });
+    }
+    if (stored !== undefined) unused.delete(indexName);
+    for (const name of unused) await rm(join(this.#path, name), { recursive: true, force: true });
+    this.#hasFeeds = feeds.length > 0;
+    return feeds;
+  }
+
+  /** Makes the feeds durable as they are after earlier calls have ended. Reports a failure to `onFailure`, and does not reject. */
+  save(feeds: () => readonly OpenFeed[]): Promise<void> {
+    this.#saved = this.#saved
+      .then(() => this.#saveNow(feeds()))
+      .catch((error: unknown) => this.onFailure(join(this.#path, indexName), error));
+    return this.#saved;
+  }
+
+  async #saveNow(feeds: readonly OpenFeed[]): Promise<void> {
+    if (feeds.length === 0 && !this.#hasFeeds) return;
+    // Segments grow meanwhile. The index must not name more than the syncs cover.
+    const stored = feeds.map(({ database, floor, segments, wasDropped }) => {
+      return { database, floor, wasDropped, segments: segments.map(({ state }) => state) };
+    });
+    const segments = feeds.flatMap((feed) => feed.segments);
+    await Promise.all(segments.map((segment) => segment.sync()));
+    const lost = new Set(segments.filter(({ isRemoved }) => isRemoved).map(({ file }) => file));
+    for (const feed of stored) feed.segments = feed.segments.filter(({ file }) => !lost.has(file));
+    await this.create();
+    await writeIndex(this.#path, stored);
+    if (!this.#hasFeeds) await new NodeDisk().syncDirectory(this.#directory);
+    this.#hasFeeds = feeds.length > 0;
+  }
+
+  /** A file may have expired after the index was written. */
+  async #hasFileOf({ bytes, file }: SegmentState): Promise<boolean> {
+    if (bytes === 0) return true;
+    const found = await stat(this.pathOf(file)).catch(() => undefined);
+    if (found === undefined) return false;
+    if (found.size >= bytes) return true;
+    this.onFailure(this.pathOf(file), new DamagedFeedError('the file ends too early'));
+    return false;
+  }
+}

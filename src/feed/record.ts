@@ -1,0 +1,77 @@
+import { crc32 } from 'node:zlib';
+
+/*
+ * A file of the feed is a sequence of records. A record is one line of the feed, and a large transaction has several. Integers are
+ * little-endian.
+ *
+ *   0  uint32  CRC-32 (zlib's) of the rest of the record
+ *   4  uint32  size of the whole record
+ *   8  uint64  index of the entry that has committed the transaction
+ *  16  uint64  its time, in milliseconds since 1970
+ *  24  uint32  its mark: see cursor.ts
+ *  28  uint32  1: the first record of the transaction, 2: the last one, 3: both
+ *  32          the payload: see payload.ts
+ */
+
+export const headBytes = 32;
+
+/** One line of the feed. */
+export interface FeedRecord {
+  readonly index: number;
+  readonly timeMs: number;
+  readonly mark: number;
+  readonly isFirst: boolean;
+  readonly isLast: boolean;
+  readonly payload: Buffer;
+}
+
+/** Bytes of the feed are not what was written. */
+export class DamagedFeedError extends Error {
+  override readonly name = 'DamagedFeedError';
+}
+
+export function encodeRecord(record: FeedRecord): Buffer {
+  const bytes = Buffer.allocUnsafe(sizeOf(record)).fill(0, 0, headBytes);
+  bytes.writeUInt32LE(bytes.length, 4);
+  bytes.writeUIntLE(record.index, 8, 6);
+  bytes.writeUIntLE(record.timeMs, 16, 6);
+  bytes.writeUInt32LE(record.mark, 24);
+  bytes[28] = (record.isFirst ? 1 : 0) | (record.isLast ? 2 : 0);
+  bytes.set(record.payload, headBytes);
+  bytes.writeUInt32LE(crc32(bytes.subarray(4)), 0);
+  return bytes;
+}
+
+/** The bytes that a record takes in its file. */
+export function sizeOf({ payload }: FeedRecord): number {
+  return headBytes + payload.length;
+}
+
+/** The size that the record at `offset` claims. @throws DamagedFeedError */
+export function sizeAt(bytes: Buffer, offset: number): number {
+  const size = offset + headBytes > bytes.length ? 0 : bytes.readUInt32LE(offset + 4);
+  if (size < headBytes) throw new DamagedFeedError('a record is incomplete');
+  return size;
+}
+
+/** The records in `bytes`, without a copy. @throws DamagedFeedError */
+export function decodeRecords(bytes: Buffer): FeedRecord[] {
+  const records: FeedRecord[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const end = at + sizeAt(bytes, at);
+    if (end > bytes.length || crc32(bytes.subarray(at + 4, end)) !== bytes.readUInt32LE(at)) {
+      throw new DamagedFeedError('a record has a wrong checksum');
+    }
+    const flags = bytes.readUInt32LE(at + 28);
+    records.push({
+      index: bytes.readUIntLE(at + 8, 6),
+      timeMs: bytes.readUIntLE(at + 16, 6),
+      mark: bytes.readUInt32LE(at + 24),
+      isFirst: (flags & 1) !== 0,
+      isLast: (flags & 2) !== 0,
+      payload: bytes.subarray(at + headBytes, end),
+    });
+    at = end;
+  }
+  return records;
+}

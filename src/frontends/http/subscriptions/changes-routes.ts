@@ -1,0 +1,149 @@
+import { type Cursor, parseCursor } from '../../../feed/cursor.ts';
+import type { Feed } from '../../../feed/feed.ts';
+import type { Feeds } from '../../../feed/feeds.ts';
+import { tableFilter } from '../../../feed/lines.ts';
+import { FeedEnd, FeedReader } from '../../../feed/reader.ts';
+import type { Shared } from '../../../gateway/sessions/shared.ts';
+import type { Subscriptions } from '../../../live/subscriptions.ts';
+import { nameOfText } from '../../../protocol/kinds.ts';
+import { shown } from '../body/values.ts';
+import type { Exchange } from '../exchange.ts';
+import { HttpError, malformed } from '../http-error.ts';
+import { checkedName } from '../named-database.ts';
+import type { Route } from '../route.ts';
+import { type Stream, subscribe } from './subscribe.ts';
+import { leaderCheck, untilCurrent } from './until-current.ts';
+
+/** What the routes for change feeds work with. */
+export interface ChangesRoutesDependencies {
+  readonly feeds: Feeds;
+  readonly shared: Shared;
+  readonly subscriptions: Subscriptions;
+}
+
+/** What a reader asks for. */
+interface Wish {
+  readonly database: string;
+  readonly after: Cursor | undefined;
+  readonly initial: 'rows' | 'all' | undefined;
+  readonly tables: readonly string[] | undefined;
+}
+
+const parameters = ['after', 'initial', 'tables'];
+
+/** The change feed of a database. */
+export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[] {
+  const handle = (exchange: Exchange): Promise<void> => {
+    const wish = wishOf(exchange);
+    const subject = { kind: 'changes', database: wish.database } as const;
+    return subscribe(exchange, deps.subscriptions, subject, (stream) =>
+      follow(wish, stream, deps).catch((error: unknown) => {
+        throw error instanceof FeedEnd ? failureOf(error, wish, stream.hasBegun) : error;
+      }),
+    );
+  };
+  const paths = ['/db/:database/changes', '/:database/changes'];
+  return paths.map((path) => ({ method: 'GET', path, needs: 'login', handle }));
+}
+
+async function follow(wish: Wish, stream: Stream, deps: ChangesRoutesDependencies): Promise<void> {
+  const { feeds, shared } = deps;
+  const { machine } = shared;
+  const { after, initial, tables } = wish;
+  const { signal } = stream;
+  const name = nameOfText(wish.database);
+  await untilCurrent(shared, 0, signal);
+  const history = await feeds.historyOf(name);
+  if (after !== undefined && after.history !== history) throw new FeedEnd('foreign');
+  // No await may come between the last look at the state machine and the choice of the version.
+  while (machine.restoring || machine.appliedIndex < (after?.index ?? 0)) {
+    const isProven = await untilCurrent(shared, after?.index ?? 0, signal);
+    if (isProven && machine.appliedIndex < (after?.index ?? 0)) throw new FeedEnd('foreign');
+  }
+  const replica = machine.replicas.get(name);
+  const database = replica?.replicated === true ? replica.database : undefined;
+  const reader = new FeedReader(
+    {
+      feed: feedFor(wish, feeds.of(name), database !== undefined),
+      backfill: feeds.backfill,
+      format: {
+        key: JSON.stringify([stream.frame(''), tables]),
+        isWanted: tableFilter(tables),
+        frame: (cursor) => stream.frame(cursor),
+      },
+      send: ({ bytes, count }) => stream.sendLines(bytes, count),
+      checkServer: leaderCheck(shared),
+      signal,
+    },
+    after ?? { history, index: machine.appliedIndex, mark: 0 },
+  );
+  // A browser that connects again sends its cursor with the first URL.
+  const image = after === undefined && initial !== undefined ? database?.pinCommitted() : undefined;
+  await reader.run(image && { image, withSchema: initial === 'all' });
+}
+
+/** @throws FeedEnd, or an HttpError */
+function feedFor({ after, database }: Wish, feed: Feed | undefined, exists: boolean): Feed {
+  if (feed?.isOn === true) return feed;
+  if (after !== undefined && feed?.log.wasDropped === true && !exists) return feed;
+  if (after !== undefined) throw new FeedEnd(exists ? 'off' : 'dropped');
+  if (exists) throw new FeedEnd('off');
+  throw new HttpError(404, 'NOT_FOUND', `there is no database ${shown(database)}`);
+}
+
+/** @throws HttpError */
+function wishOf({ names, query, request }: Exchange): Wish {
+  // A misspelled `after` would lose changes in silence.
+  for (const name of query.keys()) {
+    if (!parameters.includes(name)) {
+      throw malformed(`a feed takes ${parameters.join(', ')}, and not ${shown(name)}`);
+    }
+    if (name !== 'tables' && query.getAll(name).length > 1) {
+      throw malformed(`"${name}" is given twice`);
+    }
+  }
+  const text = request.headersDistinct['last-event-id']?.[0] || query.get('after');
+  const after = text === null ? undefined : parseCursor(text);
+  if (text !== null && after === undefined) {
+    throw malformed(`${shown(text)} is no cursor: send the "cursor" of a line as it is`);
+  }
+  const initial = query.get('initial') ?? undefined;
+  if (initial !== undefined && initial !== 'rows' && initial !== 'all') {
+    throw malformed('"initial" is rows, or all for the rows with their schema');
+  }
+  const lists = query.getAll('tables');
+  // The name of a table may have a comma.
+  const tables =
+    lists.length === 0 ? undefined : lists.flatMap((list) => [list, ...list.split(',')]);
+  if (tables?.includes('')) throw malformed('"tables" has names with commas between them');
+  return { database: checkedName(names.database ?? ''), after, initial, tables };
+}
+
+function failureOf({ reason }: FeedEnd, { after, database }: Wish, hasBegun: boolean): HttpError {
+  const gone = (why: string): HttpError =>
+    new HttpError(410, 'CURSOR_GONE', `${why}: begin again with ?initial=rows`);
+  switch (reason) {
+    case 'foreign':
+      return gone('the cursor is of another database, or of another history of the cluster');
+    case 'expired':
+      return gone(
+        'the changes behind the cursor are older than --changes-keep and --changes-max-size allow, or the feed was off',
+      );
+    case 'unavailable':
+      return new HttpError(
+        503,
+        'BUSY',
+        'this server lacks changes behind the cursor, and no server that has them answers: try again',
+      );
+    default: {
+      const why =
+        reason === 'dropped'
+          ? `the database ${shown(database)} was dropped`
+          : `the feed of ${shown(database)} is off: \`dqlited database set NAME changes on\` switches it on`;
+      const isGone = after !== undefined && !hasBegun;
+      return isGone
+        ? new HttpError(410, 'CURSOR_GONE', why)
+        : new HttpError(409, 'CHANGES_OFF', why);
+    }
+  }
+}

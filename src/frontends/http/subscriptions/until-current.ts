@@ -1,0 +1,69 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Shared } from '../../../gateway/sessions/shared.ts';
+import type { Waiter } from '../../../sql/waiter.ts';
+import { HttpError } from '../http-error.ts';
+
+/** An election takes less. After this time a reader of a feed had better try another server. */
+const leaderWaitMs = 5000;
+const retryMs = 50;
+/** A follower that has heard its leader for this time without getting a proof follows a C server, or is far behind. */
+const proofWaitMs = 500;
+
+/**
+ * Waits until this server has applied every acknowledged write. Resolves with false if its leader cannot tell which those are: then the
+ * server has applied at least the entry `index`.
+ * @throws HttpError
+ */
+export async function untilCurrent(
+  shared: Shared,
+  index: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { clock, consensus, machine, server } = shared;
+  const deadline = clock.now() + leaderWaitMs;
+  let ledSince = clock.now();
+  for (;;) {
+    const own = consensus.latest.configuration.servers.find(({ id }) => id === server.id);
+    if (own?.role === 'spare' && !hasLeader(shared)) {
+      throw new HttpError(
+        503,
+        'NO_LEADER',
+        'this server is a spare, and has no feed: use another one',
+      );
+    }
+    if ((await hasProof(shared)) && !machine.restoring) return true;
+    if (!hasLeader(shared) || !machine.follows) ledSince = clock.now();
+    if (clock.now() - ledSince >= proofWaitMs && machine.appliedIndex >= index) return false;
+    if (clock.now() > deadline) throw noLeader();
+    await sleep(retryMs, undefined, { signal });
+  }
+}
+
+/** Returns a function that throws when this server has been without a leader at each call for some seconds. */
+export function leaderCheck(shared: Shared): () => void {
+  let missingSince: number | undefined;
+  return () => {
+    const now = shared.clock.now();
+    missingSince = hasLeader(shared) ? undefined : (missingSince ?? now);
+    if (now - (missingSince ?? now) > leaderWaitMs) throw noLeader();
+  };
+}
+
+function hasLeader({ consensus, machine }: Shared): boolean {
+  return consensus.latest.leader !== undefined && machine.stopped === undefined;
+}
+
+function hasProof({ followerReads, leaderProof, machine }: Shared): Promise<boolean> {
+  return new Promise((resolve) => {
+    const waiter: Waiter = { resume: () => resolve(true), fail: () => resolve(false) };
+    if (machine.follows) followerReads.wait(waiter);
+    else if (machine.leadingTerm === undefined) resolve(false);
+    else if (leaderProof.held()) resolve(true);
+    else leaderProof.wait(waiter);
+  });
+}
+
+function noLeader(): HttpError {
+  const message = 'this server is not in step with a leader: try another one, with the same cursor';
+  return new HttpError(503, 'NO_LEADER', message);
+}
