@@ -155,7 +155,7 @@ t.test('no modules import each other in a circle', (t) => {
 });
 
 /** Folders whose files still import each other in a circle. */
-const knownCircles = ['src/protocol/', 'src/raft/', 'src/sql/', 'src/vfs/'];
+const knownCircles = ['src/protocol/', 'src/raft/', 'src/vfs/'];
 
 t.test('no files import each other in a circle, not even types', (t) => {
   const circles: string[] = [];

@@ -1,7 +1,7 @@
 import { DqliteError } from '../base/errors.ts';
 import { hasKeyword } from '../base/sql-kinds.ts';
 import { type ColumnChange, placeOfColumn } from './alter-column-syntax.ts';
-import type { SqliteConnection } from './connection.ts';
+import type { CoreConnection } from './engines/core.ts';
 import { atomically, quotedName, runOwn, sqlError } from './own-sql.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
@@ -14,7 +14,7 @@ import { isFailedConstraint } from './sqlite-failures.ts';
 const option = { foreignKeys: 1002, triggers: 1003 } as const;
 
 /** Changes a column, completely or not at all. @throws DqliteError */
-export function alterColumn(connection: SqliteConnection, change: ColumnChange): void {
+export function alterColumn(connection: CoreConnection, change: ColumnChange): void {
   const { core, pointer } = connection;
   const counts = connection.counts();
   const hasForeignKeys = connection.holds('PRAGMA foreign_keys');
@@ -35,7 +35,7 @@ export function alterColumn(connection: SqliteConnection, change: ColumnChange):
   }
 }
 
-function replaceDefinition(connection: SqliteConnection, change: ColumnChange): void {
+function replaceDefinition(connection: CoreConnection, change: ColumnChange): void {
   const { table, create } = tableOf(connection, change);
   const changed = changedSchema(connection, table, create, change);
   const [name, column] = [`main.${quotedName(table)}`, quotedName(change.column)];
@@ -69,7 +69,7 @@ function replaceDefinition(connection: SqliteConnection, change: ColumnChange): 
 }
 
 /** The name of the table as the schema has it, and its CREATE TABLE. @throws DqliteError */
-function tableOf(connection: SqliteConnection, { schema, table }: ColumnChange) {
+function tableOf(connection: CoreConnection, { schema, table }: ColumnChange) {
   // A temporary table hides another one of the same name.
   const query = `SELECT schema, name, type FROM pragma_table_list(?1) WHERE ?2 = '' OR schema = ?2 COLLATE NOCASE
     ORDER BY schema <> 'temp', schema <> 'main'`;
@@ -90,7 +90,7 @@ function tableOf(connection: SqliteConnection, { schema, table }: ColumnChange) 
 
 /** The CREATE TABLE with the new definition, which SQLite has compiled once. @throws DqliteError */
 function changedSchema(
-  connection: SqliteConnection,
+  connection: CoreConnection,
   table: string,
   create: string,
   change: ColumnChange,
@@ -122,7 +122,7 @@ function changedSchema(
 }
 
 /** Everything in a definition that decides how rows and automatic indexes are stored, as a text. */
-function keysOf(connection: SqliteConnection, table: string): string {
+function keysOf(connection: CoreConnection, table: string): string {
   const columns = "SELECT pk, hidden FROM pragma_table_xinfo(?, 'main')";
   const indexes = `SELECT list.name, list.origin, info.cid, info.desc, CASE WHEN own.wr THEN upper(info.coll) END
     FROM pragma_table_list(?1) AS own, pragma_index_list(?1, 'main') AS list, pragma_index_xinfo(list.name, 'main') AS info
@@ -133,7 +133,7 @@ function keysOf(connection: SqliteConnection, table: string): string {
 /** SQLITE_CORRUPT */
 const malformedSchema = 11;
 
-function hasKeys(connection: SqliteConnection, table: string, keys: string): boolean {
+function hasKeys(connection: CoreConnection, table: string, keys: string): boolean {
   try {
     return keysOf(connection, table) === keys;
   } catch (error) {

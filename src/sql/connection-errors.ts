@@ -1,21 +1,17 @@
 import { DqliteError } from '../base/errors.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { SqliteConnection } from './connection.ts';
-import type { SqliteCore } from './engines/core.ts';
+import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 
 /** Says what may be nested too deeply: SQLite handles these by recursion and without a limit. */
 const whatNests =
   'views, triggers, foreign keys, subqueries or expressions would exhaust the stack';
-
-/** What SQLite did when it failed. */
-export type Doing = 'compile' | 'run';
 
 /**
  * The error for SQLite's `code` when a limit of this server is the reason: it names the limit. Undefined: SQLite has another
  * reason.
  */
 export function limitError(
-  { core, file }: SqliteConnection,
+  { core, file }: CoreConnection,
   code: number,
   doing: Doing,
 ): DqliteError | undefined {

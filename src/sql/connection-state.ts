@@ -2,36 +2,18 @@ import { DqliteError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
 import { Database } from '../vfs/versions/database.ts';
-import type { SqliteConnection } from './connection.ts';
 import { outOfMemory } from './connection-errors.ts';
 import { isOnlyCompiled, type Settings } from './connection-settings.ts';
-import type { Statement } from './engine.ts';
+import type { ConnectionState, InSteps, Statement, TemporaryDatabase } from './engine.ts';
+import type { CoreConnection } from './engines/core.ts';
 import { quotedName } from './own-sql.ts';
 import { isDeterministic } from './sqlite-failures.ts';
-
-/** The content of a temporary database: that of temporary tables, which is named `temp`, or an attached one. */
-export interface TemporaryDatabase {
-  readonly name: string;
-  /** All pages in order, in shared memory. */
-  readonly pages: Uint8Array;
-}
-
-/** What a client has made of its SQL connection. Another connection with the same state runs statements as this one does. */
-export interface ConnectionState {
-  /** See `Connection.customized`. */
-  readonly customized: boolean;
-  readonly settings: Settings;
-  readonly temporary: readonly TemporaryDatabase[];
-}
-
-/** Work in steps. Other sessions may run between two steps. */
-export type InSteps<Result> = Generator<undefined, Result, undefined>;
 
 /** Pages that are copied in one step: about a tenth of a millisecond. */
 const pagesPerStep = 64;
 
 /** Reads the state of a connection. No statement of it may be running, and no transaction may be open. */
-export function* readState(connection: SqliteConnection): InSteps<ConnectionState> {
+export function* readState(connection: CoreConnection): InSteps<ConnectionState> {
   const { customized, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
   if (!hasTemporary) return { customized, settings, temporary };
@@ -55,7 +37,7 @@ export function* readState(connection: SqliteConnection): InSteps<ConnectionStat
 
 /** Gives a connection this state. No transaction may be open. */
 export function* writeState(
-  connection: SqliteConnection,
+  connection: CoreConnection,
   { customized, settings, temporary }: ConnectionState,
 ): InSteps<void> {
   const { uses } = connection;
@@ -68,7 +50,7 @@ export function* writeState(
 }
 
 /** Makes the settings that the connection does not have yet. */
-export function applySettings(connection: SqliteConnection, settings: Settings): void {
+export function applySettings(connection: CoreConnection, settings: Settings): void {
   for (const setting of settings) {
     if (connection.settings.includes(setting)) continue;
     try {
@@ -83,7 +65,7 @@ export function applySettings(connection: SqliteConnection, settings: Settings):
 }
 
 function* writeTemporary(
-  connection: SqliteConnection,
+  connection: CoreConnection,
   temporary: readonly TemporaryDatabase[],
 ): InSteps<void> {
   const present = new Set(temporaryNames(connection));
@@ -111,13 +93,13 @@ function* writeTemporary(
  * Attaches a database that can take a copy. After a write that was interrupted, SQLite cannot change the page size of one that is still empty. So it
  * is attached again.
  */
-function attach(connection: SqliteConnection, name: string, isPresent: boolean): void {
+function attach(connection: CoreConnection, name: string, isPresent: boolean): void {
   if (isPresent && !isUnwritten(connection, name)) return;
   if (isPresent) run(connection, `DETACH ${quotedName(name)}`);
   run(connection, `ATTACH '' AS ${quotedName(name)}`);
 }
 
-function isUnwritten(connection: SqliteConnection, name: string): boolean {
+function isUnwritten(connection: CoreConnection, name: string): boolean {
   const statement = compile(connection, `PRAGMA ${quotedName(name)}.page_count`);
   try {
     return statement?.step() === true && statement.columnInteger(0) === 0n;
@@ -128,7 +110,7 @@ function isUnwritten(connection: SqliteConnection, name: string): boolean {
 
 /** A database of a connection. */
 interface Place {
-  readonly connection: SqliteConnection;
+  readonly connection: CoreConnection;
   readonly name: string;
 }
 
@@ -168,7 +150,7 @@ function* slices(pages: Uint8Array): Iterable<Uint8Array> {
 }
 
 /** The names of all databases of a connection but the main one. */
-function temporaryNames(connection: SqliteConnection): string[] {
+function temporaryNames(connection: CoreConnection): string[] {
   const names: string[] = [];
   const { statement } = connection.prepare(Buffer.from('PRAGMA database_list'));
   if (statement === undefined) throw outOfMemory(connection.core);
@@ -180,11 +162,11 @@ function temporaryNames(connection: SqliteConnection): string[] {
   return names.filter((name) => name !== 'main');
 }
 
-function compile(connection: SqliteConnection, sql: string): Statement | undefined {
+function compile(connection: CoreConnection, sql: string): Statement | undefined {
   return connection.prepare(Buffer.from(sql)).statement;
 }
 
-function run(connection: SqliteConnection, sql: string): void {
+function run(connection: CoreConnection, sql: string): void {
   const statement = compile(connection, sql);
   try {
     while (statement?.step() === true);

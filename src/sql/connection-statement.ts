@@ -5,9 +5,9 @@ import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
 import { cStringLength } from '../vfs/files/linear-memory.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { SqliteConnection } from './connection.ts';
 import { outOfMemory } from './connection-errors.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
+import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
 import { isRebuilt, withoutForeignKeys } from './table-rebuild.ts';
 
@@ -37,7 +37,7 @@ export class SqliteStatement implements Statement {
   readonly confirms: boolean;
   readonly repeats: boolean;
   readonly table: string | undefined;
-  readonly #connection: SqliteConnection;
+  readonly #connection: CoreConnection;
   /** See `ConnectionUses.drops`. */
   readonly #drops: string | undefined;
   /** 0 after `finalize`. */
@@ -48,7 +48,7 @@ export class SqliteStatement implements Statement {
   #shapeOf = 0;
 
   /** @param sql the client's text, if SQLite has compiled another one */
-  constructor(connection: SqliteConnection, pointer: number, isPragma: boolean, sql?: Uint8Array) {
+  constructor(connection: CoreConnection, pointer: number, isPragma: boolean, sql?: Uint8Array) {
     this.#sql = sql;
     this.#connection = connection;
     this.#pointer = pointer;

@@ -9,20 +9,14 @@ import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
 import { columnChangeOf } from './alter-column-syntax.ts';
-import { type Doing, limitError, outOfMemory } from './connection-errors.ts';
+import { limitError, outOfMemory } from './connection-errors.ts';
 import { type PresentedAnswer, PresentedPragmas } from './connection-pragmas.ts';
 import type { Settings } from './connection-settings.ts';
-import {
-  applySettings,
-  type ConnectionState,
-  type InSteps,
-  readState,
-  writeState,
-} from './connection-state.ts';
+import { applySettings, readState, writeState } from './connection-state.ts';
 import { SqliteStatement } from './connection-statement.ts';
 import { ConnectionUses } from './connection-uses.ts';
-import type { Connection, Counts, Prepared } from './engine.ts';
-import type { SqliteCore } from './engines/core.ts';
+import type { ConnectionState, Counts, InSteps, Prepared, Statement } from './engine.ts';
+import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
 import { quotedName, runOwn } from './own-sql.ts';
@@ -42,14 +36,13 @@ interface CompiledText {
 }
 
 /** An SQL connection: a `sqlite3 *` with its main file. */
-export class SqliteConnection implements Connection {
+export class SqliteConnection implements CoreConnection {
   readonly core: SqliteCore;
   readonly file: MainFile;
-  /** The `sqlite3 *`. */
   readonly pointer: number;
   readonly uses = new ConnectionUses(() => !this.autocommit);
   readonly rebuiltTables: string[] = [];
-  readonly statements = new Set<SqliteStatement>();
+  readonly statements = new Set<Statement>();
   shouldStop: (() => boolean) | undefined;
   readonly #pragmas = new PresentedPragmas();
   /** This server's answer to the first pragma of the statement that SQLite compiles. */

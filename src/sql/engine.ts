@@ -6,12 +6,10 @@ import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-d
 import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import type { Settings } from './connection-settings.ts';
-import type { ConnectionState, InSteps } from './connection-state.ts';
 import type { ReplaySeed } from './engines/host.ts';
-import type { StatementDetails } from './remote-statement.ts';
 import type { TableRowid } from './table-rowid.ts';
 
-export type { ConnectionState, InSteps, ReplaySeed, Settings, StatementDetails };
+export type { ReplaySeed, Settings };
 
 /** SQLite: the interface through which the rest of the server uses it. All calls are synchronous. */
 export interface Engine {
@@ -164,6 +162,38 @@ export interface Connection {
   onProgress(shouldStop: (() => boolean) | undefined): void;
   /** Rolls back the open transaction and frees the connection and its statements. Never throws. */
   close(): void;
+}
+
+/** The content of a temporary database: that of temporary tables, which is named `temp`, or an attached one. */
+export interface TemporaryDatabase {
+  readonly name: string;
+  /** All pages in order, in shared memory. */
+  readonly pages: Uint8Array;
+}
+
+/** What a client has made of its SQL connection. Another connection with the same state runs statements as this one does. */
+export interface ConnectionState {
+  /** See `Connection.customized`. */
+  readonly customized: boolean;
+  readonly settings: Settings;
+  readonly temporary: readonly TemporaryDatabase[];
+}
+
+/** Work in steps. Other sessions may run between two steps. */
+export type InSteps<Result> = Generator<undefined, Result, undefined>;
+
+/** What one connection knows of a statement that another one has compiled. */
+export interface StatementDetails {
+  /** See `Statement`. */
+  readonly readOnly: boolean;
+  readonly explains: boolean;
+  readonly connectionBound: boolean;
+  readonly analyzes: boolean;
+  readonly parameterNames: readonly (string | undefined)[];
+  readonly columns: readonly {
+    readonly name: string;
+    readonly declaredType: string | undefined;
+  }[];
 }
 
 export interface Prepared {

@@ -1,7 +1,7 @@
 import { DqliteError } from '../base/errors.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import type { SqliteConnection } from './connection.ts';
 import { type Statement, storageClass } from './engine.ts';
+import type { CoreConnection } from './engines/core.ts';
 
 /** A value of SQL. An integer is a BigInt. */
 export type SqlValue = null | bigint | number | string | Uint8Array;
@@ -12,7 +12,7 @@ export type SqlValue = null | bigint | number | string | Uint8Array;
  * @throws DqliteError
  */
 export function runOwn(
-  connection: SqliteConnection,
+  connection: CoreConnection,
   sql: string,
   ...values: (bigint | string | Uint8Array)[]
 ): SqlValue[][] {
@@ -40,7 +40,7 @@ export function runOwn(
  * Runs several statements of this server as one write of a client: completely or not at all, and on the version on which writes build.
  * @throws DqliteError
  */
-export function atomically(connection: SqliteConnection, work: () => void): void {
+export function atomically(connection: CoreConnection, work: () => void): void {
   runOwn(connection, 'SAVEPOINT dqlited_own');
   try {
     work();

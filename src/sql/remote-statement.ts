@@ -1,20 +1,6 @@
 import { assert } from '../base/assert.ts';
 import type { PackedRows, RowShape } from '../protocol/row-writer.ts';
-import type { Statement, StorageClass } from './engine.ts';
-
-/** What one connection knows of a statement that another one has compiled. */
-export interface StatementDetails {
-  /** See `Statement`. */
-  readonly readOnly: boolean;
-  readonly explains: boolean;
-  readonly connectionBound: boolean;
-  readonly analyzes: boolean;
-  readonly parameterNames: readonly (string | undefined)[];
-  readonly columns: readonly {
-    readonly name: string;
-    readonly declaredType: string | undefined;
-  }[];
-}
+import type { Statement, StatementDetails, StorageClass } from './engine.ts';
 
 export function detailsOf(statement: Statement): StatementDetails {
   const { analyzes, columnCount, connectionBound, explains, parameterCount, readOnly } = statement;

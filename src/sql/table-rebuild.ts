@@ -1,4 +1,4 @@
-import type { SqliteConnection } from './connection.ts';
+import type { CoreConnection } from './engines/core.ts';
 
 /*
  * Tools for migrations change a table by making a new one, copying the rows, dropping the old one and renaming the new one. With
@@ -13,7 +13,7 @@ const prefixes = ['__new_', '_alembic_tmp_'];
 const enableForeignKeys = 1002;
 
 /** Whether foreign keys are on, and a tool rebuilds this table. @param table one character for each byte */
-export function isRebuilt(connection: SqliteConnection, table: string): boolean {
+export function isRebuilt(connection: CoreConnection, table: string): boolean {
   if (!connection.holds('PRAGMA foreign_keys')) return false;
   const names = prefixes.map((prefix) => `'${prefix}${table.replaceAll("'", "''")}'`);
   return connection.holds(
@@ -22,10 +22,7 @@ export function isRebuilt(connection: SqliteConnection, table: string): boolean 
 }
 
 /** Makes a step of a statement with foreign keys off. SQLite compiles the statement again for it. */
-export function withoutForeignKeys<Result>(
-  connection: SqliteConnection,
-  step: () => Result,
-): Result {
+export function withoutForeignKeys<Result>(connection: CoreConnection, step: () => Result): Result {
   const { core, pointer } = connection;
   core.build.configure(pointer, enableForeignKeys, 0);
   try {

@@ -3,7 +3,7 @@ import { DqliteError } from '../../base/errors.ts';
 import { firstKeyword } from '../../base/sql-kinds.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { outlastsTransaction } from '../../sql/connection-settings.ts';
-import type { ConnectionState } from '../../sql/connection-state.ts';
+import type { ConnectionState } from '../../sql/engine.ts';
 import type { BoundText, Done, Ended, Taken } from '../../sql/thread/messages.ts';
 import type { LongStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';

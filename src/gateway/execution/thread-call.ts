@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import type { ErrorName } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
-import type { ConnectionState, InSteps } from '../../sql/connection-state.ts';
+import type { ConnectionState, InSteps } from '../../sql/engine.ts';
 import type { BoundText, Done, Ended, FromSqlThread, Reason } from '../../sql/thread/messages.ts';
 import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';

@@ -6,8 +6,10 @@ import type { MainFile } from '../../vfs/files/main-file.ts';
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.ts';
 import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
+import type { PragmaAnswer } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
-import { SqliteConnection } from '../connection.ts';
+import type { ConnectionUses } from '../connection-uses.ts';
+import type { Connection, Statement } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
@@ -31,9 +33,32 @@ const confinedPatternBytes = 100;
 /** SQLITE_DBSTATUS_DEFERRED_FKS */
 const deferredForeignKeys = 10;
 
+/** What SQLite did when it failed. */
+export type Doing = 'compile' | 'run';
+
+/** An SQL connection as this folder sees it: a `sqlite3 *` with its main file. `SqliteConnection` implements it. */
+export interface CoreConnection extends Connection {
+  readonly core: SqliteCore;
+  readonly file: MainFile;
+  /** The `sqlite3 *`. */
+  readonly pointer: number;
+  readonly uses: ConnectionUses;
+  /** The statements that are not finalized. */
+  readonly statements: Set<Statement>;
+  readonly shouldStop: (() => boolean) | undefined;
+  answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined;
+  holds(sql: string): boolean;
+  unnoted<Result>(run: () => Result): Result;
+  refreshSchema(): void;
+  forgetSchema(): void;
+  failure(doing?: Doing): DqliteError;
+}
+
+type MakeConnection = (core: SqliteCore, file: MainFile, pointer: number) => CoreConnection;
+
 /** A database of an SQL connection: `main`, `temp`, or the name of an attached one. */
 export interface DatabasePlace {
-  readonly connection: SqliteConnection;
+  readonly connection: CoreConnection;
   readonly name: string;
 }
 
@@ -59,17 +84,24 @@ export class SqliteCore {
   #probed = false;
   #compiling = false;
   /** The key is the `sqlite3 *`. */
-  readonly #connections = new Map<number, SqliteConnection>();
-  readonly #byFile = new Map<MainFile, SqliteConnection>();
+  readonly #connections = new Map<number, CoreConnection>();
+  readonly #byFile = new Map<MainFile, CoreConnection>();
   readonly #callbacks: Readonly<Record<'authorize' | 'progress', number>>;
   /** See EngineLimits. */
   readonly stepsPerCheck: number;
+  readonly #makeConnection: MakeConnection;
   readonly #valueBytes: number;
   readonly #fileName: number;
   /** The address of two pointers into which C functions write their results. */
   readonly #results: number;
 
-  constructor(build: SqliteBuild, host: EngineHost, limits: EngineLimits) {
+  constructor(
+    build: SqliteBuild,
+    host: EngineHost,
+    limits: EngineLimits,
+    makeConnection: MakeConnection,
+  ) {
+    this.#makeConnection = makeConnection;
     this.build = build;
     this.#valueBytes = limits.valueBytes;
     this.stepsPerCheck = limits.stepsPerCheck;
@@ -113,7 +145,7 @@ export class SqliteCore {
   }
 
   /** Opens an SQL connection with SQLite's own settings. */
-  open(database: PagedDatabase): SqliteConnection {
+  open(database: PagedDatabase): CoreConnection {
     const { api, memory } = this.build;
     const flags = openFlag.readWrite | openFlag.create;
     let code: number = resultCode.ok;
@@ -127,7 +159,7 @@ export class SqliteCore {
     });
     const pointer = memory.readUint32(this.#results);
     if (code === resultCode.ok && file !== undefined) {
-      const connection = new SqliteConnection(this, file, pointer);
+      const connection = this.#makeConnection(this, file, pointer);
       this.#connections.set(pointer, connection);
       return connection;
     }
@@ -137,7 +169,7 @@ export class SqliteCore {
   }
 
   /** Finds out on the first connection whether rows can be read from memory. Later calls do nothing. */
-  probeValues({ pointer }: SqliteConnection): void {
+  probeValues({ pointer }: CoreConnection): void {
     if (this.#probed) return;
     this.#probed = true;
     const sql = Buffer.from(layoutProbe);
@@ -154,7 +186,7 @@ export class SqliteCore {
   }
 
   /** Checks the statements of this connection from now on: call this before the first statement of a client. */
-  admitClients(connection: SqliteConnection): void {
+  admitClients(connection: CoreConnection): void {
     this.#byFile.set(connection.file, connection);
     const { api } = this.build;
     const { pointer } = connection;
@@ -162,7 +194,7 @@ export class SqliteCore {
   }
 
   /** Makes SQLite call `shouldStop` of the connection after every `steps` steps of its virtual machine. 0 ends the calls. */
-  watchProgress({ pointer }: SqliteConnection, steps: number): void {
+  watchProgress({ pointer }: CoreConnection, steps: number): void {
     const { api } = this.build;
     api.sqlite3_progress_handler(pointer, steps, this.#callbacks.progress, pointer);
   }
@@ -179,7 +211,7 @@ export class SqliteCore {
   }
 
   /** The connection with this `sqlite3 *`. */
-  connectionAt(pointer: number): SqliteConnection {
+  connectionAt(pointer: number): CoreConnection {
     const connection = this.#connections.get(pointer);
     assert(connection !== undefined, 'SQLite runs statements of open connections');
     return connection;
@@ -195,7 +227,7 @@ export class SqliteCore {
   }
 
   /** See `Connection.confined`. */
-  limitSteps({ pointer }: SqliteConnection, confined: boolean): void {
+  limitSteps({ pointer }: CoreConnection, confined: boolean): void {
     const { api } = this.build;
     api.sqlite3_limit(pointer, limitId.length, confined ? confinedBytes : this.#valueBytes);
     api.sqlite3_limit(
@@ -268,7 +300,7 @@ export class SqliteCore {
   }
 
   /** Frees a connection and its statements. Never throws. */
-  close(connection: SqliteConnection): void {
+  close(connection: CoreConnection): void {
     this.#connections.delete(connection.pointer);
     this.#byFile.delete(connection.file);
     try {
@@ -313,12 +345,12 @@ export class SqliteCore {
   }
 
   /** Makes SQLite read the schema again. */
-  forgetSchema(connection: SqliteConnection): void {
+  forgetSchema(connection: CoreConnection): void {
     this.execute(connection.pointer, 'PRAGMA writable_schema=RESET');
   }
 
   /** Whether a query of this server itself finds a value other than 0. @param sql one character for each byte */
-  holds(connection: SqliteConnection, sql: string): boolean {
+  holds(connection: CoreConnection, sql: string): boolean {
     const bytes = Buffer.from(sql, 'latin1');
     const start = this.text.place(bytes, 0);
     const pointer = this.prepare(connection.pointer, start, bytes.length + 1);

@@ -1,8 +1,9 @@
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
-import type { SqliteConnection } from '../connection.ts';
+import { SqliteConnection } from '../connection.ts';
 import type { Connection, ConnectionUse, Engine } from '../engine.ts';
 import { AddedFunctions } from '../functions/added-functions.ts';
 import type { SqliteBuild } from './build.ts';
+import type { CoreConnection } from './core.ts';
 import { SqliteCore } from './core.ts';
 import type { EngineHost } from './host.ts';
 import { defaultEngineLimits, type EngineLimits } from './limits.ts';
@@ -27,7 +28,12 @@ export class WasmEngine implements Engine {
   constructor(build: SqliteBuild, { host, limits }: EngineDependencies) {
     this.build = build.name;
     this.#limits = { ...defaultEngineLimits, ...limits };
-    this.#core = new SqliteCore(build, host, this.#limits);
+    this.#core = new SqliteCore(
+      build,
+      host,
+      this.#limits,
+      (...made) => new SqliteConnection(...made),
+    );
     this.#added = build.extensions && new AddedFunctions(this.#core, build.extensions);
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
@@ -72,7 +78,7 @@ export class WasmEngine implements Engine {
     this.#core.discard();
   }
 
-  #setUp(connection: SqliteConnection, use: ConnectionUse): void {
+  #setUp(connection: CoreConnection, use: ConnectionUse): void {
     const { build } = this.#core;
     const { pointer } = connection;
     build.api.sqlite3_extended_result_codes(pointer, 1);

@@ -1,8 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
-import type { SqliteConnection } from '../connection.ts';
 import type { ExtensionApi } from '../engines/build.ts';
-import type { SqliteCore } from '../engines/core.ts';
+import type { CoreConnection, SqliteCore } from '../engines/core.ts';
 import { instantiate } from '../engines/small-modules.ts';
 import { Arguments, Calls, type ScalarFunction } from './call.ts';
 import { regexpFunction } from './regexp.ts';
@@ -69,7 +68,7 @@ export class AddedFunctions {
   }
 
   /** Call it before the connection reads the schema, which may name the functions. @throws DqliteError without memory */
-  addTo(connection: SqliteConnection): void {
+  addTo(connection: CoreConnection): void {
     for (const add of this.#additions) {
       if (add(connection.pointer) !== resultCode.ok) throw connection.failure();
     }

@@ -1,10 +1,9 @@
 import { DqliteError } from '../../base/errors.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
-import type { SqliteConnection } from '../connection.ts';
 import { outOfMemory } from '../connection-errors.ts';
 import { storageClass } from '../engine.ts';
 import type { ExtensionApi } from '../engines/build.ts';
-import type { SqliteCore } from '../engines/core.ts';
+import type { CoreConnection, SqliteCore } from '../engines/core.ts';
 import type { SqlValue } from '../own-sql.ts';
 
 /** An SQL function with one value for each call. */
@@ -96,7 +95,7 @@ export class Calls {
     this.api = api;
   }
 
-  connectionOf(context: number): SqliteConnection {
+  connectionOf(context: number): CoreConnection {
     return this.core.connectionAt(this.api.sqlite3_context_db_handle(context));
   }
 

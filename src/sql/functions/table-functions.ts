@@ -1,7 +1,7 @@
 import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
-import type { SqliteConnection } from '../connection.ts';
+import type { CoreConnection } from '../engines/core.ts';
 import type { SqlValue } from '../own-sql.ts';
 import { Arguments, type Calls } from './call.ts';
 
@@ -14,7 +14,7 @@ export interface TableFunction {
   /** So many of the first parameters must be given. */
   readonly required: number;
   /** The values of the column. An argument that was not given is undefined. @throws DqliteError, before the first value */
-  rows(args: readonly (SqlValue | undefined)[], connection: SqliteConnection): Iterator<SqlValue>;
+  rows(args: readonly (SqlValue | undefined)[], connection: CoreConnection): Iterator<SqlValue>;
 }
 
 // The structures of https://www.sqlite.org/vtab.html, with pointers of four bytes.
@@ -56,7 +56,7 @@ export type ModuleMethod = keyof typeof moduleLayout.methodsAt;
 interface Table {
   readonly pointer: number;
   readonly source: TableFunction;
-  readonly connection: SqliteConnection;
+  readonly connection: CoreConnection;
 }
 
 interface Cursor {

@@ -1,5 +1,5 @@
 import { SqlLexer } from '../../base/sql-lexer.ts';
-import type { SqliteConnection } from '../connection.ts';
+import type { CoreConnection } from '../engines/core.ts';
 import { atomically, runOwn, sqlError } from '../own-sql.ts';
 
 /*
@@ -61,7 +61,7 @@ export function vectorIndexOf(sql: string): VectorIndex | undefined {
  * F32_BLOB(n) become another option.
  * @throws DqliteError
  */
-export function createVectorIndex(connection: SqliteConnection, sql: string): void {
+export function createVectorIndex(connection: CoreConnection, sql: string): void {
   const index = vectorIndexOf(sql);
   if (index === undefined)
     throw sqlError('vector index: write ON table (libsql_vector_idx(column))');
@@ -75,7 +75,7 @@ export function createVectorIndex(connection: SqliteConnection, sql: string): vo
 }
 
 function declaredDimensions(
-  connection: SqliteConnection,
+  connection: CoreConnection,
   { column, table }: VectorIndex,
 ): string | undefined {
   const query = "SELECT type FROM pragma_table_info(?, 'main') WHERE name = ? COLLATE NOCASE";

@@ -1,4 +1,4 @@
-import type { SqliteConnection } from '../connection.ts';
+import type { CoreConnection } from '../engines/core.ts';
 import { quotedName, runOwn, type SqlValue, sqlError } from '../own-sql.ts';
 import type { TableFunction } from './table-functions.ts';
 import { vectorIndexOf } from './vector-index.ts';
@@ -34,7 +34,7 @@ export const vectorTopK: TableFunction = {
 };
 
 /** The rowid, or the primary key of a table without one. @throws DqliteError */
-function keyOf(connection: SqliteConnection, table: string): string {
+function keyOf(connection: CoreConnection, table: string): string {
   const withoutRowid = "SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND wr";
   if (runOwn(connection, withoutRowid, table).length === 0) return '_rowid_';
   const keys = runOwn(connection, "SELECT name FROM pragma_table_info(?, 'main') WHERE pk", table);

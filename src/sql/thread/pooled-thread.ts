@@ -3,10 +3,17 @@ import type { Instant } from '../../base/ids.ts';
 import type { Spill } from '../../vfs/backing/transaction-source.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { PageChanges } from '../../vfs/pool/shared-pages.ts';
+import type { ToSqlThread } from './messages.ts';
 import type { LongStatement } from './sql-threads.ts';
 import type { ThreadJob } from './thread-job.ts';
-import type { SqlThread } from './thread-pool.ts';
 import type { SlicedThread } from './time-slices.ts';
+
+/** An SQL thread that runs. */
+export interface SqlThread {
+  post(message: ToSqlThread): void;
+  /** Ends the thread at once, also in the middle of a statement. */
+  terminate(): void;
+}
 
 /** An SQL thread, as the pool knows it. */
 export class PooledThread {

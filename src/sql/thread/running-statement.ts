@@ -3,8 +3,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { RowWriter } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
 import type { DatabaseView } from '../../vfs/versions/database-view.ts';
-import type { Connection, Statement } from '../engine.ts';
-import type { StatementDetails } from '../remote-statement.ts';
+import type { Connection, Statement, StatementDetails } from '../engine.ts';
 import type { FromSqlThread, Job, Taken } from './messages.ts';
 
 /** Rows leave when this much is written. */

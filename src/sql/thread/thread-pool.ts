@@ -4,18 +4,12 @@ import type { Spill } from '../../vfs/backing/transaction-source.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import { KnownTexts, type Text } from './known-texts.ts';
-import { type FromSqlThread, failure, type ToSqlThread } from './messages.ts';
+import { type FromSqlThread, failure } from './messages.ts';
+import type { SqlThread } from './pooled-thread.ts';
 import { PooledThread } from './pooled-thread.ts';
 import type { LongStatement, SqlThreads, ThreadStatement } from './sql-threads.ts';
 import { ThreadJob } from './thread-job.ts';
 import { SlicedThread, TimeSlices } from './time-slices.ts';
-
-/** An SQL thread that runs. */
-export interface SqlThread {
-  post(message: ToSqlThread): void;
-  /** Ends the thread at once, also in the middle of a statement. */
-  terminate(): void;
-}
 
 /** What an SQL thread tells its pool. */
 export interface SqlThreadEvents {
