@@ -214,6 +214,28 @@ for (const moving of ['none', 'long'] as const) {
     t.equal(await a.query('SELECT n, (SELECT count(*) FROM mine) FROM other'), '11|1');
   });
 
+  test('FTS5 writes its index at the COMMIT, on top of what others have written', async (t, a, b) => {
+    await a.exec(
+      "CREATE VIRTUAL TABLE f USING fts5(words); INSERT INTO f (rowid, words) VALUES (1, 'old')",
+    );
+    const found = "SELECT rowid FROM f('old OR new')";
+    for (const [id, other] of [
+      [2, 'UPDATE other SET n = 1'],
+      [3, "INSERT INTO f (rowid, words) VALUES (9, 'new')"],
+    ] as const) {
+      await a.exec(`BEGIN CONCURRENT; INSERT INTO f (rowid, words) VALUES (${id}, 'new')`);
+      t.notOk(holdsLock(a));
+      await b.exec(other);
+      t.match(await a.exec('COMMIT'), ok);
+    }
+    await a.exec('BEGIN CONCURRENT');
+    t.equal(await a.query(found), '1 2 3 9');
+    await a.exec('UPDATE other SET n = 2');
+    await b.exec('DELETE FROM f WHERE rowid = 1');
+    t.equal(await a.exec('COMMIT'), locked);
+    t.match(await b.exec("INSERT INTO f (f) VALUES ('integrity-check')"), ok);
+  });
+
   test('a COMMIT that does not get the lock ends the transaction', async (t, a, b) => {
     await a.exec('BEGIN CONCURRENT; UPDATE other SET n = 1');
     await b.exec('BEGIN EXCLUSIVE');
