@@ -1,6 +1,7 @@
 import { valueCode } from '../protocol/values.ts';
 import type { Connection, Statement } from './engine.ts';
 import { insertOf } from './insert-syntax.ts';
+import type { TableRowid } from './table-rowid.ts';
 
 /** Where an INSERT may leave the rowid to SQLite: always, or when one of these parameters is NULL. The first one has the index 1. */
 type Choice = 'always' | readonly number[];
@@ -15,6 +16,7 @@ const rowidNames = ['rowid', 'oid', '_rowid_'];
 export class ChosenRowids {
   readonly #connection: Connection;
   #known = new WeakMap<Statement, Choice>();
+  readonly #tables = new Map<string, TableRowid | undefined>();
   #schemaCookie = 0;
 
   constructor(connection: Connection) {
@@ -24,8 +26,11 @@ export class ChosenRowids {
   /** @param types those of the statement's parameters */
   isChosenBy(statement: Statement, types: Uint8Array): boolean {
     const { schemaCookie } = this.#connection.database;
-    if (schemaCookie !== this.#schemaCookie) this.#known = new WeakMap();
-    this.#schemaCookie = schemaCookie;
+    if (schemaCookie !== this.#schemaCookie) {
+      this.#schemaCookie = schemaCookie;
+      this.#known = new WeakMap();
+      this.#tables.clear();
+    }
     const choice = this.#known.get(statement) ?? this.#choiceOf(statement.sql);
     this.#known.set(statement, choice);
     return choice === 'always' || choice.some((index) => types[index - 1] === valueCode.null);
@@ -34,11 +39,13 @@ export class ChosenRowids {
   #choiceOf(sql: Uint8Array): Choice {
     const insert = insertOf(sql);
     if (insert === undefined || (insert.schema ?? 'main').toLowerCase() !== 'main') return never;
-    const table = this.#connection.rowidOf(insert.table);
+    const name = insert.table.toLowerCase();
+    if (!this.#tables.has(name)) this.#tables.set(name, this.#connection.rowidOf(insert.table));
+    const table = this.#tables.get(name);
     if (table === undefined) return never;
     const { alias, columns } = table;
-    const isRowid = (name: string): boolean =>
-      name === alias || (rowidNames.includes(name) && !columns.includes(name));
+    const isRowid = (column: string): boolean =>
+      column === alias || (rowidNames.includes(column) && !columns.includes(column));
     const place = (insert.columns ?? columns).findIndex(isRowid);
     if (place < 0) return 'always';
     const values = insert.rows.map((row) => row[place]);

@@ -79,7 +79,11 @@ export class ConcurrentTransaction {
       this.#hasForgotten = true;
       record.buffer.dropChecks();
     }
-    if (action === 'rollback') return 'run';
+    if (action === 'rollback') {
+      // At once: with a full record the statement would move, and so take the lock.
+      this.#here.rollBack(false);
+      return 'done';
+    }
     if (action === 'commit') return changedPages === undefined ? 'run' : 'commit';
     if (record.buffer.isFull || (changedPages ?? 0) > limits.maxConcurrentPages) return 'lock';
     if (statement.readOnly && !statement.analyzes) return 'run';
@@ -117,7 +121,7 @@ export class ConcurrentTransaction {
 
   /**
    * Takes the write lock, and brings the transaction to the head.
-   * @param mayStay false: the next statement needs an SQL thread, so the main thread need not repeat anything
+   * @param mayStay false: the main thread has given up the present statement, so the main thread need not repeat anything
    * @throws DqliteError "database is locked" after a conflict, and those of `WriteAccess.take`
    */
   *takeLock(mayStay: boolean): Steps<Arrival> {
@@ -127,8 +131,8 @@ export class ConcurrentTransaction {
     try {
       yield* writeAccess.take();
     } catch (error) {
-      // SQLite has rolled back the transaction together with a write that was stopped.
-      if (sessionSurvives(this.#context, error) && connection.autocommit) this.#giveUp();
+      // The statement has begun: SQLite has rolled back a write with its transaction, and a read may have sent rows that nobody has noted.
+      if (sessionSurvives(this.#context, error) && !mayStay) this.#giveUp();
       throw error;
     }
     // Also a conflict shows something of the head. The client's next attempt should see that version.
