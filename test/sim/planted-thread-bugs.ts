@@ -18,9 +18,14 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a write that its client was told is lost is committed on top of what others wrote since',
   },
   'a transfer overtakes what was proposed before it': {
-    file: 'src/replica/proposals.ts',
-    patches: [{ find: '    else this.#group.sendNow();\n', replace: '' }],
-    step: 2,
+    file: 'src/cluster/raft-thread/thread-requests.ts',
+    patches: [
+      {
+        find: "this.#node.tellNow('propose', this.#term, firstTicket, commands);",
+        replace:
+          "queueMicrotask(() => queueMicrotask(() => this.#node.tellNow('propose', this.#term, firstTicket, commands)));",
+      },
+    ],
     why: 'a write that was there before the handover is lost with it',
   },
   'the machine proposes while leadership is handed over': {

@@ -46,6 +46,7 @@ export class ThreadRequests implements RaftRequests {
   #send(): void {
     const commands = this.#commands;
     this.#commands = [];
-    this.#node.tellNow('propose', this.#term, this.#lastTicket - commands.length + 1, commands);
+    const firstTicket = this.#lastTicket - commands.length + 1;
+    this.#node.tellNow('propose', this.#term, firstTicket, commands);
   }
 }
