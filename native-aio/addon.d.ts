@@ -21,24 +21,6 @@ export declare function connectAbstractSocket(name: string): number;
  */
 export declare function allocateArena(sizeBytes: number): ArrayBuffer;
 
-/** A doorbell of the thread that creates it. Other threads of the process can ring it. */
-export declare class Doorbell {
-  /**
-   * Other threads ring this doorbell with `ringDoorbell(number)`, and `onRing` is then called on this thread.
-   * Several rings within a short time may cause only one call. An open doorbell does not keep the event loop alive.
-   * Throws when another doorbell has the same number.
-   */
-  constructor(number: number, onRing: () => void)
-  /** `onRing` is not called any more, and another doorbell can use the number. A second call does nothing. */
-  close(): void
-}
-
-/**
- * Rings the doorbell with this number. It may belong to any thread of the process. Does nothing when no open doorbell
- * has the number.
- */
-export declare function ringDoorbell(number: number): void;
-
 /** How many writes one `DurableWriter` can have in flight. */
 export declare function maxInFlight(): number;
 

@@ -1,7 +1,7 @@
 //! Calls a JavaScript function from the event loop.
 
 use napi::sys;
-use std::ptr::{null, null_mut};
+use std::ptr::null_mut;
 
 #[derive(Clone, Copy)]
 pub struct Callback {
@@ -18,30 +18,22 @@ impl Callback {
         unsafe { Callback { env, context: async_context(env), function: reference(env, function) } }
     }
 
-    /// Calls the function with one number, or without an argument. Microtasks run after the call. An exception in the
+    /// Calls the function with one number. Microtasks run after the call. An exception in the
     /// function becomes an uncaught exception of Node.js.
     ///
     /// # Safety
     /// `release` must not have been called. This must run on the thread of the function, and not inside a call
     /// from JavaScript.
-    pub unsafe fn call(self, argument: Option<u32>) {
+    pub unsafe fn call(self, argument: u32) {
         let Callback { env, context, function } = self;
         let (mut scope, mut callee, mut value, mut receiver, mut result) =
             (null_mut(), null_mut(), null_mut(), null_mut(), null_mut());
         unsafe {
             sys::napi_open_handle_scope(env, &mut scope);
             sys::napi_get_reference_value(env, function, &mut callee);
-            let arguments = match argument {
-                Some(number) => {
-                    sys::napi_create_uint32(env, number, &mut value);
-                    &value as *const _
-                }
-                None => null(),
-            };
+            sys::napi_create_uint32(env, argument, &mut value);
             sys::napi_get_global(env, &mut receiver);
-            let count = usize::from(argument.is_some());
-            let status =
-                sys::napi_make_callback(env, context, receiver, callee, count, arguments, &mut result);
+            let status = sys::napi_make_callback(env, context, receiver, callee, 1, &value, &mut result);
             if status == sys::Status::napi_pending_exception {
                 let mut exception = null_mut();
                 sys::napi_get_and_clear_last_exception(env, &mut exception);

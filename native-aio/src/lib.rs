@@ -5,7 +5,6 @@
 
 pub mod abstract_socket;
 pub mod arena;
-pub mod doorbell;
 pub mod durable_writer;
 pub mod file_lock;
 pub mod free_memory;

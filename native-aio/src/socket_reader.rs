@@ -239,7 +239,7 @@ extern "C" fn on_poll(handle: *mut uv::Handle, _status: c_int, _events: c_int) {
         if count == 0 {
             return;
         }
-        on_readable.call(Some(count));
+        on_readable.call(count);
         if !slot.get().is_null() {
             (*reader).sockets.discard();
         }

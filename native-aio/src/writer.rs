@@ -258,7 +258,7 @@ extern "C" fn on_wake(handle: *mut uv::Handle) {
         let on_completions = (*writer).on_completions;
         let count = (*writer).collect();
         if count > 0 {
-            on_completions.call(Some(count));
+            on_completions.call(count);
         }
     }
 }

@@ -71,12 +71,6 @@ for (const [backend, obstacle] of Object.entries(backends)) {
   });
 }
 
-t.test('doorbells', { skip: reason ?? false }, async (t) => {
-  t.equal(await child('rung', 'thread'), 'true 0 object', 'a doorbell wakes another thread');
-  t.equal(await child('bellsOfThreads', 'thread'), 'true', 'a thread may end with an open bell');
-  t.equal(await child('bellsAlone', 'thread'), 'there is a bell of this number, rung');
-});
-
 t.test(
   'memory for direct I/O is zero, and no transfer takes it away',
   { skip: reason ?? false },
