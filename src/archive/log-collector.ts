@@ -2,7 +2,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Index, Instant } from '../base/ids.ts';
 import { addTime, timeOf } from '../protocol/commands.ts';
 import type { Entry } from '../protocol/log.ts';
-import type { CommittedPart } from '../raft/committed-log.ts';
+import type { CommittedRange } from '../raft/committed-log.ts';
 import { type Chain, chainAfter } from './chain.ts';
 import { JumpDetector } from './clock-jumps.ts';
 import type { LogSource } from './log-source.ts';
@@ -32,7 +32,7 @@ const readBytes = 1024 ** 2;
 /** Reads the log of this server, and packs it into pieces for the archive. */
 export class LogCollector {
   /** The last answer of the log. */
-  latest: CommittedPart | undefined;
+  latest: CommittedRange | undefined;
   /** The last call of `collect` has not read everything: call it again at once. */
   hasMore = false;
   readonly #timeline: Timeline;

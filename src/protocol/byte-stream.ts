@@ -23,14 +23,14 @@ export class ByteStream {
   /** Like `take`, but returns fewer bytes at the end of the stream. */
   async takeUpTo(size: number): Promise<Buffer> {
     if (size <= this.#chunk.length) return this.#split(size);
-    const parts: Buffer[] = [];
+    const pieces: Buffer[] = [];
     for (let missing = size; missing > 0; ) {
       if (this.#chunk.length === 0 && !(await this.#next())) break;
-      const part = this.#split(Math.min(missing, this.#chunk.length));
-      parts.push(part);
-      missing -= part.length;
+      const piece = this.#split(Math.min(missing, this.#chunk.length));
+      pieces.push(piece);
+      missing -= piece.length;
     }
-    return parts.length === 1 && parts[0] !== undefined ? parts[0] : Buffer.concat(parts);
+    return pieces.length === 1 && pieces[0] !== undefined ? pieces[0] : Buffer.concat(pieces);
   }
 
   /** Reads a little-endian uint64 as a number. */
@@ -54,8 +54,8 @@ export class ByteStream {
   }
 
   #split(size: number): Buffer {
-    const part = this.#chunk.subarray(0, size);
+    const piece = this.#chunk.subarray(0, size);
     this.#chunk = this.#chunk.subarray(size);
-    return part;
+    return piece;
   }
 }

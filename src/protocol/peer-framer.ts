@@ -9,15 +9,15 @@ import {
 } from './peer-codec.ts';
 import type { WirePeerMessage } from './peer-messages.ts';
 
-/** A message of a peer, or a part of a snapshot. */
+/** A message of a peer, or a chunk of a snapshot. */
 export type PeerItem = WirePeerMessage | SnapshotChunk;
 
-/** A part of the snapshot whose `installSnapshot` header came before. */
+/** A chunk of the snapshot whose `installSnapshot` header came before. */
 export interface SnapshotChunk {
   readonly kind: 'snapshotChunk';
   /** Empty only if the whole snapshot is empty. */
   readonly bytes: Buffer;
-  /** True for the last part of a snapshot. */
+  /** True for the last chunk of a snapshot. */
   readonly last: boolean;
 }
 
@@ -45,7 +45,7 @@ export class PeerFramer {
   }
 
   /**
-   * Returns the next message or the next part of a snapshot; undefined when more bytes are needed.
+   * Returns the next message or the next chunk of a snapshot; undefined when more bytes are needed.
    * @throws WireError when the bytes are not a message; the connection has to be closed
    */
   next(): PeerItem | undefined {

@@ -1,8 +1,6 @@
 import type { Index, ServerId, Term } from '../base/ids.ts';
-import type { Configuration, Entry } from './log.ts';
-import type { SnapshotMessage } from './snapshot-messages.ts';
-
-export { encodePeerMessage } from './peer-codec.ts';
+import type { Entry } from './log.ts';
+import type { InstallSnapshotHeader, SnapshotMessage } from './snapshot-messages.ts';
 
 /** A message between servers. They are the messages of the Raft paper, with a few more fields. */
 export type WirePeerMessage =
@@ -75,19 +73,6 @@ export interface AppendEntriesResult {
   readonly lacksSpace: boolean;
   /** Reads on the follower wait for new entries, so it wants each one at once. C servers never say this. */
   readonly hasReaders: boolean;
-}
-
-/** The header of a snapshot. The next `dataSize` bytes on the connection are the snapshot itself. */
-export interface InstallSnapshotHeader {
-  readonly kind: 'installSnapshot';
-  readonly term: Term;
-  /** The last entry that the snapshot covers. */
-  readonly lastIndex: Index;
-  readonly lastTerm: Term;
-  /** The entry that holds `configuration`. */
-  readonly configurationIndex: Index;
-  readonly configuration: Configuration;
-  readonly dataSize: number;
 }
 
 /** The leader asks a follower to start an election at once, to transfer its leadership. */

@@ -1,11 +1,11 @@
 import type { Index, Term } from '../base/ids.ts';
 import { decodeConfiguration, encodeConfiguration } from './configuration.ts';
 import { blob, count64, nameText, uint64 } from './kinds.ts';
-import type { InstallSnapshotHeader } from './peer-messages.ts';
+import type { Configuration } from './log.ts';
 import type { AnyMessageOf } from './table.ts';
 
 /** The most pages in one `pageHashes`: each has one bit in the answer. */
-export const pagesInPart = 64;
+export const pagesInChunk = 64;
 
 /** The length of the hash of a page. */
 export const pageHashBytes = 16;
@@ -29,10 +29,10 @@ export const snapshotRows = {
   pageHashes: {
     type: 102,
     schemas: [0],
-    doc: 'The next part of the snapshot: the bytes `before`, then at most 64 pages of a database. `hashes` has 16 bytes for each page: the beginning of its SHA-256.',
+    doc: 'The next chunk of the snapshot: the bytes `before`, then at most 64 pages of a database. `hashes` has 16 bytes for each page: the beginning of its SHA-256.',
     fields: {
       term: count64,
-      part: count64,
+      chunk: count64,
       before: blob,
       database: nameText,
       first: count64,
@@ -42,14 +42,14 @@ export const snapshotRows = {
   lackingPages: {
     type: 103,
     schemas: [0],
-    doc: 'The follower answers pageHashes. Bit n of `lacking` is 1 if it does not have page n of the part.',
-    fields: { term: count64, offer: count64, part: count64, lacking: uint64 },
+    doc: 'The follower answers pageHashes. Bit n of `lacking` is 1 if it does not have page n of the chunk.',
+    fields: { term: count64, offer: count64, chunk: count64, lacking: uint64 },
   },
   pageContents: {
     type: 104,
     schemas: [0],
     doc: 'The pages that the follower lacks, in their order. It follows each lackingPages that is not 0.',
-    fields: { term: count64, part: count64, contents: blob },
+    fields: { term: count64, chunk: count64, contents: blob },
   },
   endSnapshot: {
     type: 105,
@@ -60,6 +60,19 @@ export const snapshotRows = {
 } as const;
 
 type SnapshotRow = AnyMessageOf<typeof snapshotRows>;
+
+/** The header of a snapshot. The next `dataSize` bytes on the connection are the snapshot itself. */
+export interface InstallSnapshotHeader {
+  readonly kind: 'installSnapshot';
+  readonly term: Term;
+  /** The last entry that the snapshot covers. */
+  readonly lastIndex: Index;
+  readonly lastTerm: Term;
+  /** The entry that holds `configuration`. */
+  readonly configurationIndex: Index;
+  readonly configuration: Configuration;
+  readonly dataSize: number;
+}
 
 /** The leader begins a snapshot. `PageHashes`, `PageContents` and `EndSnapshot` follow. */
 export interface OfferSnapshot extends Omit<InstallSnapshotHeader, 'kind'> {

@@ -9,7 +9,7 @@ import type { Instant } from './types.ts';
  * docs/design/consensus.md.
  */
 
-/** When entries wait and none is committed for this part of the interval, a server may have stalled. Then the late followers get the entries. */
+/** When entries wait and none is committed for this share of the interval, a server may have stalled. Then the late followers get the entries. */
 const stalledShare = 1 / 5;
 
 /** Whether the other servers commit without this follower. Ask when it has acknowledged new entries, before `advanceCommit`. */

@@ -1,8 +1,8 @@
 import { type Core, findServer, servers } from './core.ts';
 import type { Entry, Index, Instant, Role } from './types.ts';
 
-/** A part of the committed log, and how new this server's knowledge of the log is. */
-export interface CommittedPart {
+/** A range of the committed log, and how new this server's knowledge of the log is. */
+export interface CommittedRange {
   /** In their order, without gaps. Empty: there are no such entries yet. Undefined: the log begins later. */
   readonly entries: readonly Entry[] | undefined;
   /** Everything that the cluster had committed at `knownAt` has at most this index. */
@@ -17,9 +17,9 @@ export interface CommittedPart {
 }
 
 /** The same before the disk is read. `onDisk`: the entries are only there, and `entries` is empty. */
-export type CommittedPartInMemory = CommittedPart & { readonly onDisk: boolean };
+export type CommittedRangeInMemory = CommittedRange & { readonly onDisk: boolean };
 
-/** How many entries a part has at most. */
+/** How many entries a range has at most. */
 const maxEntries = 4096;
 
 /** Committed entries from `from` on. They have `maxBytes` of data at most, or there is only one. */
@@ -28,7 +28,7 @@ export function committedFrom(
   from: Index,
   maxBytes: number,
   now: Instant,
-): CommittedPartInMemory {
+): CommittedRangeInMemory {
   const { commitIndex, leaderCommit, log, options, state } = core;
   const count = Math.min(maxEntries, commitIndex - from + 1);
   const isLater = from < log.firstIndex;

@@ -1,14 +1,5 @@
-import { after, type Core, never } from './core.ts';
-import type { Instant, Term } from './types.ts';
-
-/** When this server has heard the newest leader. `isInTouch` needs it. */
-export interface Contact {
-  /** The term of the newest leader; 0 before this server has heard any leader. */
-  readonly term: Term;
-  heardAt: Instant;
-  /** When the leader was heard again after the last long gap; -Infinity if there was no long gap. */
-  resumedAt: Instant;
-}
+import { after, type Contact, type Core, never } from './core.ts';
+import type { Term } from './types.ts';
 
 export function noContact(): Contact {
   return { term: 0 as Term, heardAt: never, resumedAt: never };

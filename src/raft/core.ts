@@ -1,13 +1,10 @@
 import type { Random } from '../base/random.ts';
-import type { Contact } from './contact.ts';
 import type { Change, Contradiction, Sender, Ticket } from './events.ts';
-import type { Inquiry } from './inquiry.ts';
 import type { Log } from './log.ts';
 import type { RaftOptions } from './options.ts';
 import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import type { Rounds } from './rounds.ts';
-import type { TermRise } from './terms.ts';
 import type { Entry, EntryName, Index, Instant, Server, ServerId, Term, Vote } from './types.ts';
 import type { UnfinishedTransactions } from './unfinished.ts';
 
@@ -67,6 +64,31 @@ export interface Core {
     replaces: boolean;
     readonly unfinished: UnfinishedTransactions;
   };
+}
+
+/** When this server has heard the newest leader. `isInTouch` needs it. */
+export interface Contact {
+  /** The term of the newest leader; 0 before this server has heard any leader. */
+  readonly term: Term;
+  heardAt: Instant;
+  /** When the leader was heard again after the last long gap; -Infinity if there was no long gap. */
+  resumedAt: Instant;
+}
+
+/** Where the present interval of `riseMs` began: see terms.ts. */
+interface TermRise {
+  /** The term at `since`; 0 if the server had no term yet. */
+  readonly from: Term;
+  readonly since: Instant;
+}
+
+/** The question of a server that has started, whether another one leads: see inquiry.ts. */
+export interface Inquiry {
+  /** Other servers repeat it, so that an answer to an earlier question, before this server started, does not count. */
+  readonly number: number;
+  /** The servers that do not lead. */
+  readonly denied: Set<ServerId>;
+  askAt: Instant;
 }
 
 interface Follower {
@@ -276,8 +298,8 @@ export function drawElectionMs(core: Core): number {
 
 /** A random number in [0, 1). */
 export function chance(core: Core): number {
-  const parts = 1 << 20;
-  return core.random.int(0, parts - 1) / parts;
+  const steps = 1 << 20;
+  return core.random.int(0, steps - 1) / steps;
 }
 
 /** Sets term and vote, and has them written to the disk. */

@@ -192,12 +192,12 @@ function describePersist(persist: Persist): string[] {
  */
 export function describeWrite(write: Persist): string | undefined {
   const { vote, snapshot, truncateFrom, append } = write;
-  const parts: string[] = [];
-  if (vote !== undefined) parts.push(describeVote(vote));
-  if (snapshot !== undefined) parts.push(`snapshot=${describeSnapshot(snapshot.meta)}`);
-  if (truncateFrom !== undefined) parts.push(`truncate from ${truncateFrom}`);
-  if (append.length > 0) parts.push(`append ${describeEntries(append)}`);
-  return parts.length === 0 ? undefined : parts.join(', ');
+  const words: string[] = [];
+  if (vote !== undefined) words.push(describeVote(vote));
+  if (snapshot !== undefined) words.push(`snapshot=${describeSnapshot(snapshot.meta)}`);
+  if (truncateFrom !== undefined) words.push(`truncate from ${truncateFrom}`);
+  if (append.length > 0) words.push(`append ${describeEntries(append)}`);
+  return words.length === 0 ? undefined : words.join(', ');
 }
 
 function describeSettlement(settlement: Settlement): string {

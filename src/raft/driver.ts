@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Random } from '../base/random.ts';
-import type { CommittedPart } from './committed-log.ts';
+import type { CommittedRange } from './committed-log.ts';
 import type {
   Effects,
   EntriesWanted,
@@ -175,13 +175,13 @@ export class Driver implements TransportEvents {
   }
 
   /** Committed entries, for readers outside of Raft: see `committedFrom`. Undefined until `start` has loaded the log. */
-  async committed(from: Index, maxBytes: number): Promise<CommittedPart | undefined> {
-    const part = this.#raft?.committed(from, maxBytes, this.#deps.clock.now());
-    if (part?.onDisk !== true) return part;
+  async committed(from: Index, maxBytes: number): Promise<CommittedRange | undefined> {
+    const range = this.#raft?.committed(from, maxBytes, this.#deps.clock.now());
+    if (range?.onDisk !== true) return range;
     const read = await this.#deps.store.readEntries(from, maxBytes);
     const entries = firstOf(read, 0, read.length, maxBytes);
-    const committed = entries.filter(({ index }) => index <= part.commitIndex);
-    return { ...part, entries: committed.length > 0 ? committed : undefined };
+    const committed = entries.filter(({ index }) => index <= range.commitIndex);
+    return { ...range, entries: committed.length > 0 ? committed : undefined };
   }
 
   /** Opens the newest snapshot on the disk. The caller releases it. Undefined: there is none. */

@@ -199,7 +199,7 @@ function giveWay(core: Core, other: RequestVote): void {
 
 /**
  * The leader is gone, and a server that lacks entries has asked for a pre-vote. That server cannot get this vote, so this server does not
- * wait for its turn (`suspectLeader`). Under load a late follower always lacks entries (batching.ts).
+ * wait until it is next (`suspectLeader`). Under load a late follower always lacks entries (batching.ts).
  */
 function goFirst(core: Core): void {
   const { options, state } = core;

@@ -98,7 +98,7 @@ export type Event =
   /** The snapshot of `Effects.shipSnapshot` was sent. `whole` is false if the connection broke before its end. */
   | { readonly type: 'snapshotShipped'; readonly to: ServerId; readonly whole: boolean }
   /**
-   * A part of a snapshot has arrived. So the leader is alive, although its heartbeats have to wait until the whole
+   * A chunk of a snapshot has arrived. So the leader is alive, although its heartbeats have to wait until the whole
    * snapshot is sent.
    */
   | { readonly type: 'snapshotArriving'; readonly from: Sender; readonly term: Term }

@@ -223,7 +223,7 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
 }
 
 /**
- * Handles a part of a snapshot that has arrived. It counts as a heartbeat, because real heartbeats have to wait for the
+ * Handles a chunk of a snapshot that has arrived. It counts as a heartbeat, because real heartbeats have to wait for the
  * snapshot.
  */
 export function onSnapshotArriving(core: Core, from: Sender, term: Term): void {

@@ -1,24 +1,26 @@
 import type { Random } from '../base/random.ts';
-import { after, type Core, chance, currentTerm, formerServers, never, voters } from './core.ts';
+import {
+  after,
+  type Core,
+  chance,
+  currentTerm,
+  formerServers,
+  type Inquiry,
+  never,
+  voters,
+} from './core.ts';
 import type { Sender } from './events.ts';
 import type { RequestVoteResult } from './messages.ts';
 import type { RaftOptions } from './options.ts';
-import type { Instant, Server, ServerId, Term } from './types.ts';
+import type { Instant, Server, Term } from './types.ts';
 
-/**
+/*
  * A server that has started does not know which leader it has heard before. That leader may have a lease, and relies on this server not to
  * vote for another. So this server votes for nobody during one election timeout, and a cluster whose servers all restart would have
  * no leader for so long.
  *
  * To save this time the server asks all voters whether they lead. When all say no, nobody has a lease.
  */
-export interface Inquiry {
-  /** Other servers repeat it, so that an answer to an earlier question, before this server started, does not count. */
-  readonly number: number;
-  /** The servers that do not lead. */
-  readonly denied: Set<ServerId>;
-  askAt: Instant;
-}
 
 export function newInquiry(
   now: Instant,

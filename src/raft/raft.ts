@@ -1,7 +1,7 @@
 import { unreachable } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
 import type { ReleasedEntry } from '../protocol/released-entry.ts';
-import { type CommittedPartInMemory, committedFrom } from './committed-log.ts';
+import { type CommittedRangeInMemory, committedFrom } from './committed-log.ts';
 import { noContact } from './contact.ts';
 import {
   after,
@@ -175,7 +175,7 @@ export class Raft {
   }
 
   /** See `committedFrom`. */
-  committed(from: Index, maxBytes: number, now: Instant): CommittedPartInMemory {
+  committed(from: Index, maxBytes: number, now: Instant): CommittedRangeInMemory {
     return committedFrom(this.#core, from, maxBytes, now);
   }
 

@@ -1,5 +1,5 @@
 import { type Core, currentTerm } from './core.ts';
-import type { Instant, Term } from './types.ts';
+import type { Term } from './types.ts';
 
 /** The highest term that is accepted from another server. */
 const maxTerm = 2 ** 48;
@@ -11,13 +11,6 @@ const maxTerm = 2 ** 48;
  */
 const maxRise = 2 ** 24;
 const riseMs = 16_000;
-
-/** Where the present interval of `riseMs` began. */
-export interface TermRise {
-  /** The term at `since`; 0 if the server had no term yet. */
-  readonly from: Term;
-  readonly since: Instant;
-}
 
 /**
  * Whether to accept a message with this term. If a faulty server could raise the term to its maximum, no election would

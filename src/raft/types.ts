@@ -21,7 +21,7 @@ export type SharedDependencies = (
   changes: { readonly since: EntryName | undefined } | undefined,
 ) => AsyncIterable<Uint8Array | SharedPart>;
 
-/** The content of a snapshot. It is read in parts, because it may be too large for the memory. */
+/** The content of a snapshot. It is read in chunks, because it may be too large for the memory. */
 export interface SnapshotData {
   readonly sizeBytes: number;
   /** Reads the content, uncompressed. Each call starts at the beginning. */

@@ -1,3 +1,4 @@
+import { SerialQueue } from '../base/serial-queue.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Snapshot } from '../raft/types.ts';
@@ -24,8 +25,7 @@ export class Restorer {
   readonly #deps: RestorerDependencies;
   /** The entries that have arrived while a snapshot is being restored. A newer snapshot begins a new list. */
   #held: (readonly Applied[])[] | undefined;
-  /** Settles when the last snapshot is restored, or has failed. */
-  #restored: Promise<void> = Promise.resolve();
+  readonly #restores = new SerialQueue();
 
   constructor(deps: RestorerDependencies) {
     this.#deps = deps;
@@ -43,10 +43,8 @@ export class Restorer {
     const held: (readonly Applied[])[] = [];
     this.#held = held;
     leadership.restoreBegins();
-    const restored = this.#restored.then(() => this.#restoreNow(snapshot, held));
-    this.#restored = restored.catch(() => {});
     try {
-      await restored;
+      await this.#restores.run(() => this.#restoreNow(snapshot, held));
     } finally {
       if (this.#held === held) {
         this.#held = undefined;

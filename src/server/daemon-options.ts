@@ -91,7 +91,7 @@ export function raftThreadOptions(
       trailingBytes: config.maxLogSize,
       checkpointFromBytes: Math.min(checkpointFromBytes, memory / 4),
       earlyCheckpoints: earlyCheckpoints(config),
-      filedFromBytes: memory / 2,
+      nonResidentFromBytes: memory / 2,
       autoRecovery: config.autoRecovery,
       expectsEntries: true,
       logMemoryBytes: Math.max(raft.logMemoryBytes, Math.min(startLogBytes, memory / 4)),

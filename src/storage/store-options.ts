@@ -34,5 +34,5 @@ export interface DiskRaftStoreOptions {
   /** Undefined: the store never asks for a checkpoint. */
   readonly earlyCheckpoints?: EarlyCheckpoints | undefined;
   /** Databases of this size or more may not fit into the memory: they are restored from a checkpoint, and not from a snapshot. */
-  readonly filedFromBytes?: number | undefined;
+  readonly nonResidentFromBytes?: number | undefined;
 }

@@ -54,7 +54,7 @@ export async function exchange(
   let wholeBytes = 0;
   async function* whole(): AsyncGenerator<Uint8Array> {
     for await (const contents of data.chunks()) {
-      onMessage({ kind: 'pageContents', term: header.term, part: 0, contents });
+      onMessage({ kind: 'pageContents', term: header.term, chunk: 0, contents });
       wholeBytes += contents.length;
       yield contents;
     }

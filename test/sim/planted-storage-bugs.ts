@@ -23,8 +23,8 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the log that the snapshot replaces is deleted, and a power cut then removes the snapshot too',
   },
   'a server does not sync the files that a killed process left': {
-    file: 'src/storage/raft-store.ts',
-    patches: [{ find: 'await this.#makeVisibleDurable();', replace: '[] as string[];' }],
+    file: 'src/storage/recovery/recover.ts',
+    patches: [{ find: 'await makeVisibleDurable(store);', replace: '[] as string[];' }],
     why: 'the server relies on a vote that is not durable, and a power cut removes that vote',
   },
   'writes are acknowledged before they are durable': {
@@ -76,12 +76,12 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a crash in the middle leaves a gap in the log',
   },
   'the log is removed before the snapshot that replaces it is durable': {
-    file: 'src/storage/raft-store.ts',
+    file: 'src/storage/snapshot/snapshot-keeper.ts',
     patches: [
       {
-        find: '    await this.space.patiently(() => this.#publish(meta, stored));\n    await this.#log().restart((meta.index + 1) as Index);\n',
+        find: '    await space.patiently(() => this.#publish(meta, stored));\n    await log().restart((meta.index + 1) as Index);\n',
         replace:
-          '    await this.#log().restart((meta.index + 1) as Index);\n    await this.space.patiently(() => this.#publish(meta, stored));\n',
+          '    await log().restart((meta.index + 1) as Index);\n    await space.patiently(() => this.#publish(meta, stored));\n',
       },
     ],
     why: 'a crash in between leaves neither: the server loses entries that it has confirmed',

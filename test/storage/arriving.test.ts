@@ -1,7 +1,7 @@
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { pageHash } from '../../src/cluster/catch-up/page-hash.ts';
-import { partsOf } from '../../src/cluster/catch-up/snapshot-parts.ts';
+import { chunksOf } from '../../src/cluster/catch-up/snapshot-chunks.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { pageHashBytes, type SnapshotMessage } from '../../src/protocol/snapshot-messages.ts';
 import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';
@@ -54,7 +54,7 @@ async function contentOf(data: Pick<SnapshotData, 'chunks'>): Promise<Buffer> {
 
 async function pagesOf(data: SnapshotData): Promise<Map<string, Buffer>> {
   const found = new Map<string, Buffer>();
-  for await (const { database, first, pages } of partsOf(data.chunks())) {
+  for await (const { database, first, pages } of chunksOf(data.chunks())) {
     for (let at = 0; at < pages.length; at += pageBytes) {
       found.set(`${database} ${first + at / pageBytes}`, pages.subarray(at, at + pageBytes));
     }

@@ -10,7 +10,7 @@ import {
 } from '../../src/storage/checkpoint/format.ts';
 import type { Table } from '../../src/storage/checkpoint/generation.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
-import { readParts } from '../../src/storage/disk/read-parts.ts';
+import { readScattered } from '../../src/storage/disk/read-scattered.ts';
 import { StorageError } from '../../src/storage/errors.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { metaAt } from './store-support.ts';
@@ -68,7 +68,7 @@ t.test('a read of several parts goes on where the kernel has stopped early', asy
     close: async () => {},
   };
   const targets = [Buffer.alloc(2), Buffer.alloc(3), Buffer.alloc(3, '.')];
-  t.equal(await readParts(file, targets, 1), 6);
+  t.equal(await readScattered(file, targets, 1), 6);
   t.strictSame(targets.map(String), ['bc', 'def', 'g..']);
 });
 

@@ -70,7 +70,7 @@ export class Server {
       trailingEntries: 4,
       spareSegments: 1,
       checkpointFromBytes,
-      filedFromBytes: mostPages * pageBytes,
+      nonResidentFromBytes: mostPages * pageBytes,
       logMemoryBytes,
       pagesStay: true,
     });

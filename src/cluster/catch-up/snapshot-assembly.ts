@@ -7,7 +7,7 @@ import {
   type PageContents,
   type PageHashes,
   pageHashBytes,
-  pagesInPart,
+  pagesInChunk,
 } from '../../protocol/snapshot-messages.ts';
 import type { OwnPages } from '../../raft/ports.ts';
 import { startChecksum } from './content-checksum.ts';
@@ -19,9 +19,9 @@ export interface OwnPagesUse {
   allowed: boolean;
 }
 
-/** A part whose pages this server has looked for. */
-interface FoundPart {
-  readonly part: number;
+/** A chunk whose pages this server has looked for. */
+interface FoundChunk {
+  readonly chunk: number;
   readonly before: Uint8Array;
   /** The pages, with gaps for those that it lacks. */
   readonly pages: Buffer;
@@ -29,7 +29,7 @@ interface FoundPart {
   readonly lacking: readonly number[];
 }
 
-/** So many parts, of 256 KiB each, wait for the disk. Then the next answers wait, too. */
+/** So many chunks, of 256 KiB each, wait for the disk. Then the next answers wait, too. */
 const mostFound = 16;
 
 /**
@@ -45,7 +45,7 @@ export class SnapshotAssembly {
   readonly #answer: (answer: LackingPages) => void;
   readonly #use: OwnPagesUse;
   readonly #hashes = new Inbox<PageHashes>();
-  readonly #found = new Inbox<FoundPart>();
+  readonly #found = new Inbox<FoundChunk>();
   readonly #contents = new Inbox<PageContents>();
   readonly #whole = new Inbox<AsyncIterable<Uint8Array>>();
   #checksum: bigint | undefined;
@@ -80,7 +80,7 @@ export class SnapshotAssembly {
   /** An answer without a meaning. */
   get signOfLife(): LackingPages {
     const { offer, term } = this.#offer;
-    return { kind: 'lackingPages', term, offer, part: 0, lacking: 0n };
+    return { kind: 'lackingPages', term, offer, chunk: 0, lacking: 0n };
   }
 
   /** The rest of the snapshot will not arrive. Who reads the content gets `error`. */
@@ -129,7 +129,7 @@ export class SnapshotAssembly {
     throw new Error('a snapshot has a wrong checksum. The next one will come whole');
   }
 
-  /** Answers the leader, part by part. */
+  /** Answers the leader, chunk by chunk. */
   async #lookForAll(own: readonly OwnPages[]): Promise<void> {
     try {
       for (;;) {
@@ -146,10 +146,10 @@ export class SnapshotAssembly {
     }
   }
 
-  async #lookFor(message: PageHashes, own: readonly OwnPages[]): Promise<FoundPart> {
-    const { before, database, first, hashes, part } = message;
+  async #lookFor(message: PageHashes, own: readonly OwnPages[]): Promise<FoundChunk> {
+    const { before, database, first, hashes, chunk } = message;
     const count = hashes.length / pageHashBytes;
-    if (!Number.isInteger(count) || count > pagesInPart)
+    if (!Number.isInteger(count) || count > pagesInChunk)
       throw new WireError('a wrong list of pages');
     const pages = Buffer.allocUnsafe(count * pageBytes);
     let lacking = Array.from({ length: count }, (_, i) => i);
@@ -167,21 +167,21 @@ export class SnapshotAssembly {
       });
     }
     this.ownPages += count - lacking.length;
-    return { part, before, pages, lacking };
+    return { chunk, before, pages, lacking };
   }
 
-  #answerFor({ lacking, part }: FoundPart): void {
+  #answerFor({ lacking, chunk }: FoundChunk): void {
     let bits = 0n;
     for (const i of lacking) bits |= 1n << BigInt(i);
     const { offer, term } = this.#offer;
-    this.#answer({ kind: 'lackingPages', term, offer, part, lacking: bits });
+    this.#answer({ kind: 'lackingPages', term, offer, chunk, lacking: bits });
   }
 
   /** Waits for the pages that this server lacks. */
-  async #fill({ lacking, pages, part }: FoundPart): Promise<void> {
+  async #fill({ lacking, pages, chunk }: FoundChunk): Promise<void> {
     if (lacking.length === 0) return;
     const message = await this.#contents.next();
-    if (message?.part !== part || message.contents.length !== lacking.length * pageBytes) {
+    if (message?.chunk !== chunk || message.contents.length !== lacking.length * pageBytes) {
       throw new WireError('other pages than this server lacks');
     }
     for (const [at, i] of lacking.entries()) {

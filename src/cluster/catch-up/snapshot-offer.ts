@@ -1,13 +1,16 @@
 import type { Clock } from '../../base/clock.ts';
 import { WireError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import type { InstallSnapshotHeader } from '../../protocol/peer-messages.ts';
-import type { LackingPages, SnapshotMessage } from '../../protocol/snapshot-messages.ts';
+import type {
+  InstallSnapshotHeader,
+  LackingPages,
+  SnapshotMessage,
+} from '../../protocol/snapshot-messages.ts';
 import type { SnapshotData } from '../../raft/types.ts';
 import { startChecksum } from './content-checksum.ts';
 import { Inbox } from './inbox.ts';
 import { pageHash } from './page-hash.ts';
-import { partsOf, type SnapshotPart } from './snapshot-parts.ts';
+import { chunksOf, type SnapshotChunk } from './snapshot-chunks.ts';
 
 /** What an offer needs. */
 export interface SnapshotOfferDependencies {
@@ -22,7 +25,7 @@ export interface SnapshotOfferDependencies {
   readonly write: (message: SnapshotMessage) => Promise<void>;
 }
 
-/** So many parts, of 256 KiB each, are held until the follower has answered. More are only needed where an answer takes very long. */
+/** So many chunks, of 256 KiB each, are held until the follower has answered. More are only needed where an answer takes very long. */
 const mostWaiting = 64;
 
 /**
@@ -34,7 +37,7 @@ export class SnapshotOffer {
   lackedBytes = 0;
   readonly #deps: SnapshotOfferDependencies;
   readonly #answers = new Inbox<LackingPages>();
-  /** The pages that the follower has not answered yet, by the number of their part. */
+  /** The pages that the follower has not answered yet, by the number of their chunk. */
   readonly #waiting = new Map<number, Buffer>();
 
   constructor(deps: SnapshotOfferDependencies) {
@@ -62,17 +65,17 @@ export class SnapshotOffer {
     const { lacking } = await this.#nextAnswer();
     if (lacking !== 0n) return false;
     const checksum = await startChecksum();
-    let part = 0;
-    for await (const next of partsOf(data.chunks())) {
+    let chunk = 0;
+    for await (const next of chunksOf(data.chunks())) {
       while (this.#answers.length > 0 || this.#waiting.size >= mostWaiting) await this.#serve();
       checksum.update(next.before);
       checksum.update(next.pages);
-      if (next.pages.length > 0) this.#waiting.set(part, next.pages);
+      if (next.pages.length > 0) this.#waiting.set(chunk, next.pages);
       const { before, database, first } = next;
       const hashes = hashesOf(next);
-      await write({ kind: 'pageHashes', term, part, before, database, first, hashes });
-      part++;
-      // Heartbeats must not wait for the hashes of many parts.
+      await write({ kind: 'pageHashes', term, chunk, before, database, first, hashes });
+      chunk++;
+      // Heartbeats must not wait for the hashes of many chunks.
       await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
     }
     while (this.#waiting.size > 0) await this.#serve();
@@ -82,10 +85,10 @@ export class SnapshotOffer {
 
   /** Waits for the next answer, and sends what it asks for. */
   async #serve(): Promise<void> {
-    const { part, lacking } = await this.#nextAnswer();
-    const pages = this.#waiting.get(part);
+    const { chunk, lacking } = await this.#nextAnswer();
+    const pages = this.#waiting.get(chunk);
     if (pages === undefined) throw new WireError('an answer about pages that were not offered');
-    this.#waiting.delete(part);
+    this.#waiting.delete(chunk);
     if (lacking === 0n) return;
     const contents = Buffer.concat(
       Array.from({ length: pages.length / pageBytes }, (_, i) => i)
@@ -96,7 +99,7 @@ export class SnapshotOffer {
     await this.#deps.write({
       kind: 'pageContents',
       term: this.#deps.header.term,
-      part,
+      chunk,
       contents,
     });
   }
@@ -116,7 +119,7 @@ export class SnapshotOffer {
   }
 }
 
-function hashesOf({ pages }: SnapshotPart): Buffer {
+function hashesOf({ pages }: SnapshotChunk): Buffer {
   const hashes: Buffer[] = [];
   for (let at = 0; at < pages.length; at += pageBytes) {
     hashes.push(pageHash(pages.subarray(at, at + pageBytes)));

@@ -16,7 +16,7 @@ export interface RaftStorageOptions {
   /** Databases of this size or more have checkpoints. */
   readonly checkpointFromBytes?: number | undefined;
   /** Databases of this size or more may not fit into the memory. */
-  readonly filedFromBytes?: number | undefined;
+  readonly nonResidentFromBytes?: number | undefined;
   /** The store is for a server, and not for a command: see `DiskRaftStoreOptions`. */
   readonly expectsEntries?: boolean;
   /** See `DiskRaftStoreOptions`. */
@@ -33,7 +33,8 @@ export function openRaftStore(
   clock: Clock,
   logger: Logger,
 ): DiskRaftStore {
-  const { directory, trailingEntries, autoRecovery, checkpointFromBytes, filedFromBytes } = options;
+  const { directory, trailingEntries, autoRecovery, checkpointFromBytes, nonResidentFromBytes } =
+    options;
   const trailingBytes = options.trailingBytes ?? Number.POSITIVE_INFINITY;
   const { disk } = openDisk(options.disk);
   return new DiskRaftStore({
@@ -45,7 +46,7 @@ export function openRaftStore(
     trailingBytes,
     autoRecovery,
     checkpointFromBytes,
-    filedFromBytes,
+    nonResidentFromBytes,
     expectsEntries: options.expectsEntries === true,
     logMemoryBytes: options.logMemoryBytes,
     pagesStay: options.pagesStay,

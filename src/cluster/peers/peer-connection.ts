@@ -3,9 +3,9 @@ import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import { WireError } from '../../base/errors.ts';
 import { PeerFramer, type PeerItem, type SnapshotChunk } from '../../protocol/peer-framer.ts';
-import type { InstallSnapshotHeader } from '../../protocol/peer-messages.ts';
 import type {
   EndSnapshot,
+  InstallSnapshotHeader,
   LackingPages,
   OfferSnapshot,
   PageContents,

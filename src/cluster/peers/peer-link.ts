@@ -3,12 +3,9 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Instant, ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
-import {
-  encodePeerMessage,
-  type InstallSnapshotHeader,
-  type WirePeerMessage,
-} from '../../protocol/peer-messages.ts';
-import type { LackingPages } from '../../protocol/snapshot-messages.ts';
+import { encodePeerMessage } from '../../protocol/peer-codec.ts';
+import type { WirePeerMessage } from '../../protocol/peer-messages.ts';
+import type { InstallSnapshotHeader, LackingPages } from '../../protocol/snapshot-messages.ts';
 import type { SnapshotData } from '../../raft/types.ts';
 import { SnapshotOffer } from '../catch-up/snapshot-offer.ts';
 import type { Dial } from './peer-dial.ts';

@@ -1,4 +1,5 @@
-import { encodePeerMessage, type WirePeerMessage } from '../../protocol/peer-messages.ts';
+import { encodePeerMessage } from '../../protocol/peer-codec.ts';
+import type { WirePeerMessage } from '../../protocol/peer-messages.ts';
 import type { PeerLimits } from './peer-limits.ts';
 
 interface Waiting {

@@ -1,6 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Index } from '../../base/ids.ts';
-import type { CommittedPart } from '../../raft/committed-log.ts';
+import type { CommittedRange } from '../../raft/committed-log.ts';
 import type { Driver } from '../../raft/driver.ts';
 import type { Snapshot, SnapshotMeta } from '../../raft/types.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
@@ -12,11 +12,13 @@ import { type PackedEntries, packEntries, unpackEntries } from './packed-entries
 
 /** `RemoteLog` describes the methods. */
 interface LogService {
-  read(from: Index, maxBytes: number): Promise<Parcel<PackedPart>>;
+  read(from: Index, maxBytes: number): Promise<Parcel<PackedRange>>;
   openSnapshot(): Promise<{ readonly meta: SnapshotMeta; readonly data: LentSnapshot } | undefined>;
 }
 
-type PackedPart = Omit<CommittedPart, 'entries'> & { readonly entries: PackedEntries | undefined };
+type PackedRange = Omit<CommittedRange, 'entries'> & {
+  readonly entries: PackedEntries | undefined;
+};
 
 const logService = service<LogService>('log');
 
@@ -26,11 +28,15 @@ export function serveLog(port: MessagePort, driver: Driver): void {
   port.on('close', () => channel.close(new Error('the reader of the log has ended')));
   channel.serve(logService, {
     async read(from, maxBytes) {
-      const part = await driver.committed(from, maxBytes);
-      if (part === undefined) throw new Error('this server still reads its log');
-      const applied = part.entries?.map((entry) => ({ entry, ticket: undefined }));
+      const range = await driver.committed(from, maxBytes);
+      if (range === undefined) throw new Error('this server still reads its log');
+      const applied = range.entries?.map((entry) => ({ entry, ticket: undefined }));
       const packed = applied && packEntries(applied);
-      return new Parcel({ ...part, entries: packed?.value }, packed?.sizeBytes ?? 0, packed?.moves);
+      return new Parcel(
+        { ...range, entries: packed?.value },
+        packed?.sizeBytes ?? 0,
+        packed?.moves,
+      );
     },
     async openSnapshot() {
       const snapshot = await driver.openSnapshot();
@@ -50,9 +56,9 @@ export class RemoteLog {
   }
 
   /** See `committedFrom`. Rejects as long as Raft has not started. */
-  async read(from: Index, maxBytes: number): Promise<CommittedPart> {
-    const { entries, ...part } = await this.#log.call('read', from, maxBytes);
-    return { ...part, entries: entries && unpackEntries(entries).map(({ entry }) => entry) };
+  async read(from: Index, maxBytes: number): Promise<CommittedRange> {
+    const { entries, ...range } = await this.#log.call('read', from, maxBytes);
+    return { ...range, entries: entries && unpackEntries(entries).map(({ entry }) => entry) };
   }
 
   /** Opens the newest snapshot on the disk. The caller releases it. Undefined: there is none. */

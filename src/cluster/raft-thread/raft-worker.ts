@@ -159,7 +159,7 @@ class RaftWorker implements RaftThreadService {
     const members = (): readonly Server[] =>
       this.#node.driver.transition?.configuration.servers ?? [];
     const others = { dial: this.#tls?.dialAsClient ?? connectTo, members, self: this.#self };
-    const page = await this.#store.repairs.pageWith(checksum);
+    const page = await this.#store.pageWith(checksum);
     new PageAnswer(answer).give(page && (await findPage(others, page)));
   }
 

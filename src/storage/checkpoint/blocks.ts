@@ -4,7 +4,7 @@ import { assert } from '../../base/assert.ts';
 const rowBits = 6;
 const longRow = 2 ** rowBits;
 
-/** The file grows, instead of taking single free blocks, while a larger part of it is in use. */
+/** The file grows, instead of taking single free blocks, while a larger share of it is in use. */
 const leastUsedToGrow = 0.75;
 
 /** A shorter file does not grow while it has a free block. It is written quickly in any case. */
@@ -15,7 +15,7 @@ const shortFile = 4 * longRow;
  * generation is durable, and when nobody reads an older one.
  */
 export class Blocks {
-  /** For each block of the file 1 if it is in use. There is room for more blocks. */
+  /** For each block of the file 1 if it is in use. There is capacity for more blocks. */
   #used: Uint8Array;
   /** For each row how many of its blocks are in use. So a search in a large file looks at few places. */
   #usedInRow: Uint8Array;
@@ -66,7 +66,7 @@ export class Blocks {
     return this.#length;
   }
 
-  /** The part of the file that is in use. */
+  /** The share of the file that is in use. */
   get usedShare(): number {
     return this.#usedCount / this.#length;
   }

@@ -23,7 +23,7 @@ export async function changedPlaces(
   for (const [name, { tables }] of after.databases) {
     const old = before?.databases.get(name)?.tables ?? [];
     const changed = Array.from(tables.keys()).filter((at) => tables[at] !== old[at]);
-    // Most tables have one changed page. Room for all their pages would make V8 collect garbage at each checkpoint.
+    // Most tables have one changed page. Capacity for all their pages would make V8 collect garbage at each checkpoint.
     let count = 0;
     for (const at of changed) {
       count += countChanged(tables[at] as Table, old[at]);

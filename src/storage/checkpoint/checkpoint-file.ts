@@ -296,7 +296,7 @@ export class CheckpointFile {
 /** Only a longer file becomes shorter: 1 MiB. */
 const shortFile = 256;
 
-/** A file of which a smaller part is used becomes shorter. */
+/** A file of which a smaller share is used becomes shorter. */
 const leastUsedShare = 0.5;
 
 const nowhere: Place = { block: 0, checksum: 0 };

@@ -1,14 +1,13 @@
 import { join } from 'node:path';
-import type { Clock } from '../../base/clock.ts';
-import type { Logger } from '../../base/logger.ts';
 import { nextTurn } from '../../base/next-turn.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { snapshotBytes } from '../../protocol/snapshot-content.ts';
 import type { ChangesSince, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import { checkpointName } from '../directory/file-names.ts';
-import type { Disk } from '../disk/disk.ts';
 import { DiskFullError, StorageError } from '../errors.ts';
 import type { Repaired, StoredPage } from '../scrub/damage.ts';
 import { leavingSpace } from '../snapshot/snapshot-space.ts';
+import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { databasesIn } from './change-list.ts';
 import { changedPlaces } from './changed-places.ts';
 import { checkpointData } from './checkpoint-data.ts';
@@ -18,17 +17,7 @@ import { tablePages } from './format.ts';
 import type { Generation } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
 import type { OnMeta } from './load-generation.ts';
-import { removedCheckpoint } from './remove-checkpoint.ts';
-
-/** The dependencies of `CheckpointKeeper`. */
-export interface CheckpointKeeperDependencies {
-  readonly disk: Disk;
-  readonly directory: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** Smaller databases have no checkpoint. */
-  readonly leastBytes: number;
-}
+import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 
 /** A checkpoint of a snapshot that has arrived. */
 export interface ReceivedCheckpoint {
@@ -49,7 +38,7 @@ const tablesPerTurn = 64;
  * The state machine may need the file, because not all pages are in memory. Then the file stays.
  */
 export class CheckpointKeeper {
-  readonly #deps: CheckpointKeeperDependencies;
+  readonly #deps: DiskRaftStoreOptions;
   readonly #path: string;
   #file: CheckpointFile | undefined;
   #closed = false;
@@ -59,9 +48,9 @@ export class CheckpointKeeper {
   #known: { readonly file: CheckpointFile; readonly generation: Generation } | undefined;
   #received = 0;
   /** One change after the other. */
-  #turn: Promise<void> = Promise.resolve();
+  readonly #changes = new SerialQueue();
 
-  constructor(deps: CheckpointKeeperDependencies) {
+  constructor(deps: DiskRaftStoreOptions) {
     this.#deps = deps;
     this.#path = join(deps.directory, checkpointName);
   }
@@ -78,7 +67,7 @@ export class CheckpointKeeper {
       if (!(error instanceof StorageError)) throw error;
       const { logger } = this.#deps;
       logger.warn({ err: error }, 'the checkpoint is damaged: the server starts from a snapshot');
-      await this.#removeFile();
+      await removeCheckpoint(this.#deps.disk, this.#deps.directory);
     }
   }
 
@@ -165,7 +154,7 @@ export class CheckpointKeeper {
 
   /** Puts a checkpoint from `receive` in place of the present one, durably. */
   take({ discard, file, path }: ReceivedCheckpoint): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#changes.run(async () => {
       if (this.#closed) return discard();
       await this.#remove();
       const { disk, directory } = this.#deps;
@@ -177,7 +166,8 @@ export class CheckpointKeeper {
 
   /** Whether databases like these have checkpoints. */
   takes({ changesSince, places, sizeBytes }: SnapshotData): boolean {
-    const isLarge = sizeBytes >= this.#deps.leastBytes || places !== undefined;
+    const { checkpointFromBytes = Number.POSITIVE_INFINITY } = this.#deps;
+    const isLarge = sizeBytes >= checkpointFromBytes || places !== undefined;
     return changesSince !== undefined && isLarge;
   }
 
@@ -191,20 +181,19 @@ export class CheckpointKeeper {
       await this.dropUnneeded();
       return undefined;
     }
-    let written: number | undefined;
-    await this.#inTurn(async () => {
+    return this.#changes.run(async () => {
       await this.#checkBlocks();
-      if (this.#closed) return;
+      if (this.#closed) return undefined;
       try {
-        written = await this.#write(meta, changesSince);
+        const written = await this.#write(meta, changesSince);
         if (this.#file?.isMostlyFree) await this.#file.compact();
         await this.#tellPlaces(data);
+        return written;
       } catch (error) {
-        written = undefined;
         await this.#endAttempt(error);
+        return undefined;
       }
     });
-    return written;
   }
 
   /** A page of the newest checkpoint with this checksum. Undefined: there is none. */
@@ -235,22 +224,20 @@ export class CheckpointKeeper {
   }
 
   /** @param repair returns false if there is nothing to repair any more */
-  async #repair(repair: (file: CheckpointFile) => Promise<boolean>): Promise<Repaired> {
-    let repaired: Repaired = 'unneeded';
-    await this.#inTurn(async () => {
-      if (this.#file !== undefined && (await repair(this.#file))) repaired = 'mended';
-    });
-    return repaired;
+  #repair(repair: (file: CheckpointFile) => Promise<boolean>): Promise<Repaired> {
+    return this.#changes.run(async () =>
+      this.#file !== undefined && (await repair(this.#file)) ? 'mended' : 'unneeded',
+    );
   }
 
   /** Removes the checkpoint, durably. The state machine must not need it any more. */
   drop(): Promise<void> {
-    return this.#inTurn(() => this.#remove());
+    return this.#changes.run(() => this.#remove());
   }
 
   /** Removes the checkpoint, unless the state machine needs it. */
   dropUnneeded(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#changes.run(async () => {
       if (this.#needed === 0) await this.#remove();
     });
   }
@@ -258,7 +245,7 @@ export class CheckpointKeeper {
   /** A checkpoint that is being written is given up. The last one stays. */
   close(): Promise<void> {
     this.#closed = true;
-    return this.#inTurn(async () => {
+    return this.#changes.run(async () => {
       await this.#file?.close();
       this.#file = undefined;
     });
@@ -285,11 +272,13 @@ export class CheckpointKeeper {
   /** Makes the file shorter when its last reader has gone: a server without further writes makes no checkpoint after this one. */
   #compactLater(file: CheckpointFile): void {
     if (this.#closed || file !== this.#file || !file.isMostlyFree) return;
-    this.#inTurn(async () => {
-      if (!this.#closed && file === this.#file && file.isMostlyFree) await file.compact();
-    }).catch((error) => {
-      this.#deps.logger.warn({ err: error }, 'the checkpoint could not become shorter');
-    });
+    this.#changes
+      .run(async () => {
+        if (!this.#closed && file === this.#file && file.isMostlyFree) await file.compact();
+      })
+      .catch((error) => {
+        this.#deps.logger.warn({ err: error }, 'the checkpoint could not become shorter');
+      });
   }
 
   async #tellPlaces({ filed, places }: SnapshotData): Promise<void> {
@@ -340,18 +329,6 @@ export class CheckpointKeeper {
     if (file === undefined) return;
     this.#file = undefined;
     await file.close();
-    await this.#removeFile();
-  }
-
-  async #removeFile(): Promise<void> {
-    const { disk, directory } = this.#deps;
-    await disk.remove(this.#path);
-    await disk.syncDirectory(directory);
-  }
-
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => {});
-    return done;
+    await removeCheckpoint(this.#deps.disk, this.#deps.directory);
   }
 }

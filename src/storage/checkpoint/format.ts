@@ -6,7 +6,7 @@ import type { Index, SnapshotMeta, Term } from '../../raft/types.ts';
  * A checkpoint file consists of blocks of 4096 bytes.
  *
  *   blocks 0 and 1   the root records: the first has the even generations, the second the odd ones
- *   other blocks     pages of databases, tables, or parts of a directory; or free
+ *   other blocks     pages of databases, tables, or pieces of a directory; or free
  *
  * A root record says where the directory of its generation is. The directory lists the databases and their tables, and a table
  * lists 512 pages. Whoever names a block also holds its checksum. So a block that was not written, or was written to a wrong
@@ -110,12 +110,12 @@ export function encodeDirectory({ meta, databases }: Directory): Buffer {
   head.writeBigUInt64LE(BigInt(meta?.term ?? 0), 8);
   head.writeBigUInt64LE(BigInt(meta?.configurationIndex ?? 0), 16);
   head.writeUInt32LE(configuration.length, 24);
-  const parts = [head, configuration, number(databases.length)];
+  const pieces = [head, configuration, number(databases.length)];
   for (const { name, pageCount, tables } of databases) {
     const bytes = Buffer.from(name, 'latin1');
-    parts.push(number(bytes.length), bytes, number(pageCount), encodePlaces(tables));
+    pieces.push(number(bytes.length), bytes, number(pageCount), encodePlaces(tables));
   }
-  return Buffer.concat(parts);
+  return Buffer.concat(pieces);
 }
 
 /** The inverse of `encodeDirectory`. @throws WireError, RangeError when these bytes are no directory */

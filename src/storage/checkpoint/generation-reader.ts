@@ -73,10 +73,10 @@ export class GenerationReader {
       const { block } = placeOf(database, first + at);
       const length = runLength(database, first + at, count - at);
       const from = at * checkpointBlockBytes;
-      const part = target.subarray(from, from + length * checkpointBlockBytes);
+      const piece = target.subarray(from, from + length * checkpointBlockBytes);
       const numbers = Uint32Array.from({ length }, (_, i) => first + at + i);
-      if (block === 0) part.fill(0);
-      else reads.push(this.#readRun(database, numbers, block, part));
+      if (block === 0) piece.fill(0);
+      else reads.push(this.#readRun(database, numbers, block, piece));
       at += length;
     }
     await Promise.all(reads);

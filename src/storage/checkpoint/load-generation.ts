@@ -1,7 +1,7 @@
 import { WireError } from '../../base/errors.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk/disk.ts';
-import { readParts } from '../disk/read-parts.ts';
+import { readScattered } from '../disk/read-scattered.ts';
 import { StorageError } from '../errors.ts';
 import { rejoin } from '../recovery/findings.ts';
 import type { Blocks } from './blocks.ts';
@@ -173,7 +173,7 @@ async function readRun(from: LoadedFrom, run: readonly LoadedTable[], gap: Buffe
     targets.push(bytes);
     next = block + 1;
   }
-  const readBytes = await readParts(from.file, targets, first * checkpointBlockBytes);
+  const readBytes = await readScattered(from.file, targets, first * checkpointBlockBytes);
   const end = first + readBytes / checkpointBlockBytes;
   const wrong = run.find(
     ({ block, checksum }, at) => block + 1 > end || from.checksum(contents[at] ?? gap) !== checksum,

@@ -53,7 +53,7 @@ export interface ReadableFile {
   read(target: Uint8Array, offset: number): Promise<number>;
   /** The same at once: the thread waits for the disk. */
   readNow(target: Uint8Array, offset: number): number;
-  /** Reads into several targets with one call. Resolves to the number of bytes, which may be too small: call `readParts` instead. */
+  /** Reads into several targets with one call. Resolves to the number of bytes, which may be too small: call `readScattered` instead. */
   readonly readTogether?: (targets: readonly Uint8Array[], offset: number) => Promise<number>;
   close(): Promise<void>;
 }

@@ -6,7 +6,7 @@ import type { Disk } from './disk.ts';
 
 /*
  * A file system may tell the disk of each block that becomes free (the mount option `discard`), and durable writes wait meanwhile. For a file of
- * gigabytes that takes seconds. So large files are freed a part at a time.
+ * gigabytes that takes seconds. So large files are freed a chunk at a time.
  */
 
 const stepBytes = 8 * 1024 * 1024;

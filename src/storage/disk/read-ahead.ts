@@ -1,22 +1,22 @@
 import type { ReadableFile } from './disk.ts';
 
-const partBytes = 1024 * 1024;
-/** Parts that are read before somebody asks for them. */
-const partsAhead = 4;
+const chunkBytes = 1024 * 1024;
+/** Chunks that are read before somebody asks for them. */
+const chunksAhead = 4;
 
-/** A file that is read from its beginning to its end: the disk reads the next parts while the last one is used. */
+/** A file that is read from its beginning to its end: the disk reads the next chunks while the last one is used. */
 export function readingAhead(file: ReadableFile): ReadableFile {
-  const parts = new Map<number, Promise<Buffer>>();
-  const begin = (part: number): Promise<Buffer> => {
-    const known = parts.get(part);
+  const chunks = new Map<number, Promise<Buffer>>();
+  const begin = (chunk: number): Promise<Buffer> => {
+    const known = chunks.get(chunk);
     if (known !== undefined) return known;
-    const bytes = Buffer.allocUnsafeSlow(Math.min(partBytes, file.sizeBytes - part * partBytes));
+    const bytes = Buffer.allocUnsafeSlow(Math.min(chunkBytes, file.sizeBytes - chunk * chunkBytes));
     const read = file
-      .read(bytes, part * partBytes)
+      .read(bytes, chunk * chunkBytes)
       .then((count) => bytes.subarray(0, Math.max(0, count)));
-    // The caller that waits for the part gets the error.
+    // The caller that waits for the chunk gets the error.
     read.catch(() => {});
-    parts.set(part, read);
+    chunks.set(chunk, read);
     return read;
   };
   return {
@@ -26,12 +26,13 @@ export function readingAhead(file: ReadableFile): ReadableFile {
       let filled = 0;
       while (offset + filled < end) {
         const at = offset + filled;
-        const part = Math.floor(at / partBytes);
-        for (const old of parts.keys()) if (old < part) parts.delete(old);
-        const last = Math.ceil(file.sizeBytes / partBytes) - 1;
-        for (let next = part; next <= Math.min(last, part + partsAhead); next++) void begin(next);
-        const from = at - part * partBytes;
-        const bytes = (await begin(part)).subarray(from, from + end - at);
+        const chunk = Math.floor(at / chunkBytes);
+        for (const old of chunks.keys()) if (old < chunk) chunks.delete(old);
+        const last = Math.ceil(file.sizeBytes / chunkBytes) - 1;
+        for (let next = chunk; next <= Math.min(last, chunk + chunksAhead); next++)
+          void begin(next);
+        const from = at - chunk * chunkBytes;
+        const bytes = (await begin(chunk)).subarray(from, from + end - at);
         if (bytes.length === 0) break;
         target.set(bytes, filled);
         filled += bytes.length;
@@ -39,7 +40,7 @@ export function readingAhead(file: ReadableFile): ReadableFile {
       return filled;
     },
     close: async () => {
-      await Promise.allSettled(parts.values());
+      await Promise.allSettled(chunks.values());
       await file.close();
     },
   };

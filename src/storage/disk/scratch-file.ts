@@ -1,9 +1,14 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { freeInSteps } from './free-in-steps.ts';
 import { newFile, withoutAccessTime } from './node-disk.ts';
 
-/** Scratch files leave this part of the free space to the log. */
+const read = promisify(fs.read);
+const write = promisify(fs.write);
+const fdatasync = promisify(fs.fdatasync);
+
+/** Scratch files leave this share of the free space to the log. */
 const shareLeft = 0.1;
 /** The free space is looked at when a file has grown by so much. */
 const lookAfterBytes = 16 * 1024 * 1024;
@@ -20,7 +25,7 @@ const smallBytes = 32 * 1024 * 1024;
 let lastNumber = 0;
 
 /**
- * A file without a name in this directory: see vfs/scratch-file.ts. Its methods wait for the disk, and are for threads on which nobody
+ * A file without a name in this directory: see vfs/backing/scratch-file.ts. Its methods wait for the disk, and are for threads on which nobody
  * else waits.
  */
 export class NodeScratchFile {
@@ -74,18 +79,16 @@ export class NodeScratchFile {
   /** Like `read`, while the thread does other things. */
   async readLater(target: Uint8Array, offset: number): Promise<void> {
     for (let at = 0; at < target.length; ) {
-      const count = await this.#readPart(target.subarray(at), offset + at);
-      if (count === 0) throw new Error('a scratch file is shorter than it was');
-      at += count;
-    }
-  }
-
-  #readPart(target: Uint8Array, offset: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      fs.read(this.descriptor, target, 0, target.length, offset, (error, count) =>
-        error === null ? resolve(count) : reject(error),
+      const { bytesRead } = await read(
+        this.descriptor,
+        target,
+        at,
+        target.length - at,
+        offset + at,
       );
-    });
+      if (bytesRead === 0) throw new Error('a scratch file is shorter than it was');
+      at += bytesRead;
+    }
   }
 
   /** Like `write`, while the thread does other things. */
@@ -93,9 +96,10 @@ export class NodeScratchFile {
     if (!this.#mayReach(offset + source.length)) return false;
     try {
       for (let at = 0; at < source.length; ) {
-        at += await this.#writePart(source.subarray(at), offset + at);
+        const done = await write(this.descriptor, source, at, source.length - at, offset + at);
+        at += done.bytesWritten;
       }
-      if (this.#isSyncDue(source.length, offset)) await this.#syncLater();
+      if (this.#isSyncDue(source.length, offset)) await fdatasync(this.descriptor);
       return true;
     } catch (error) {
       if (isFull(error)) return false;
@@ -103,25 +107,11 @@ export class NodeScratchFile {
     }
   }
 
-  #writePart(source: Uint8Array, offset: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      fs.write(this.descriptor, source, 0, source.length, offset, (error, count) =>
-        error === null ? resolve(count) : reject(error),
-      );
-    });
-  }
-
   #isSyncDue(writtenBytes: number, offset: number): boolean {
     this.#unsyncedBytes += writtenBytes;
     if (this.#unsyncedBytes < syncAfterBytes || offset < smallBytes) return false;
     this.#unsyncedBytes = 0;
     return true;
-  }
-
-  #syncLater(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      fs.fdatasync(this.descriptor, (error) => (error === null ? resolve() : reject(error)));
-    });
   }
 
   truncate(sizeBytes: number): void {

@@ -19,7 +19,7 @@ import type { SpareSegment } from './spare-segments.ts';
  */
 export const batchBytesLimit = 2304 * 1024;
 
-/** Room for the last partial block and for a batch behind it. Memory that is not used costs nothing. */
+/** Capacity for the last partial block and for a batch behind it. Memory that is not used costs nothing. */
 const bufferBytes = batchBytesLimit + 2 * blockBytes;
 
 /** Batches from this size on hold parts of large transactions. */
@@ -115,11 +115,11 @@ export class SegmentWriter {
   append(entries: readonly Entry[]): Promise<void> {
     const current = this.#current;
     const size = batchBytes(entries);
-    assert(current !== undefined && leavesValidRest(current, size), 'no room for this batch');
+    assert(current !== undefined && leavesValidRest(current, size), 'no capacity for this batch');
     assert(batchHeadersBytes(entries) <= batchBytesLimit, 'too many entries for one batch');
     return this.#filled + size <= this.#buffer.length
       ? this.#appendInOne(entries, current, size)
-      : this.#appendInParts(entries, current, size);
+      : this.#appendInChunks(entries, current, size);
   }
 
   async #appendInOne(entries: readonly Entry[], current: Current, size: number): Promise<void> {
@@ -135,7 +135,7 @@ export class SegmentWriter {
   }
 
   /** Writes a batch that is larger than the buffer: a batch with one large entry. */
-  async #appendInParts(entries: readonly Entry[], current: Current, size: number): Promise<void> {
+  async #appendInChunks(entries: readonly Entry[], current: Current, size: number): Promise<void> {
     const dataCrc = entries.reduce((sum, { data }) => this.#crc(data, sum), 0);
     this.#filled += encodeBatchHeader(entries, dataCrc, this.#buffer.subarray(this.#filled));
     let fileOffset = floorToBlock(current.usedBytes);

@@ -1,5 +1,6 @@
 import type { Persist } from '../../raft/events.ts';
 import type { Entry } from '../../raft/types.ts';
+import { DiskFullError } from '../errors.ts';
 import { entryBytes } from './segment.ts';
 import { batchBytesLimit } from './segment-writer.ts';
 
@@ -49,6 +50,16 @@ export class WriteQueue {
   /** Refuses later jobs only. */
   refuseLater(error: unknown): void {
     this.#failure ??= error;
+  }
+
+  /** When `work` fails, refuses later jobs, unless the device is full or the failure is harmless. */
+  async watch<Result>(work: Promise<Result>, isHarmless = (): boolean => false): Promise<Result> {
+    try {
+      return await work;
+    } catch (error) {
+      if (!(error instanceof DiskFullError || isHarmless())) this.refuseLater(error);
+      throw error;
+    }
   }
 
   #enqueue(job: Job): void {

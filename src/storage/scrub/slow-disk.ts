@@ -1,5 +1,6 @@
 import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import { blockBytes, type ReadableFile } from '../disk/disk.ts';
 import { NodeDisk } from '../disk/node-disk.ts';
 
@@ -36,7 +37,7 @@ export class SlowDisk extends NodeDisk {
       pieceAt = at;
       await this.#pause(pieceLength, performance.now() - beganAt);
     };
-    const readPart = async (target: Uint8Array, offset: number): Promise<number> => {
+    const readChunk = async (target: Uint8Array, offset: number): Promise<number> => {
       let filled = 0;
       while (filled < target.length) {
         const from = offset + filled;
@@ -49,13 +50,10 @@ export class SlowDisk extends NodeDisk {
       }
       return filled;
     };
-    let turn: Promise<unknown> = Promise.resolve();
-    const read = (target: Uint8Array, offset: number): Promise<number> => {
-      // There is one piece of memory for all.
-      const result = turn.then(() => readPart(target, offset));
-      turn = result.catch(() => {});
-      return result;
-    };
+    // There is one piece of memory for all reads.
+    const reads = new SerialQueue();
+    const read = (target: Uint8Array, offset: number): Promise<number> =>
+      reads.run(() => readChunk(target, offset));
     const readNow = (): never => {
       throw new Error('a slow disk never reads at once');
     };

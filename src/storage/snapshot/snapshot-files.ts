@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
+import { SerialQueue } from '../../base/serial-queue.ts';
 import type { SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import type { ReceivedCheckpoint } from '../checkpoint/checkpoint-keeper.ts';
 import { type SnapshotId, snapshotName } from '../directory/file-names.ts';
@@ -168,7 +169,7 @@ export class StoredSnapshot implements SnapshotData {
   #path: string;
   #temporary = true;
   /** Keeps `open` and `rename` of the file apart: an `open` during a `rename` could find neither name. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #access = new SerialQueue();
 
   constructor(disk: Disk, path: string, sizeBytes: number) {
     this.#disk = disk;
@@ -177,7 +178,7 @@ export class StoredSnapshot implements SnapshotData {
   }
 
   async *chunks(): AsyncGenerator<Buffer> {
-    const reader = await this.#inTurn(() => SnapshotReader.open(this.#disk, this.#path));
+    const reader = await this.#access.run(() => SnapshotReader.open(this.#disk, this.#path));
     try {
       yield* reader.chunks();
     } finally {
@@ -192,7 +193,7 @@ export class StoredSnapshot implements SnapshotData {
 
   /** Gives the file its final name; from then on `release` leaves it alone. */
   moveTo(path: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#access.run(async () => {
       await this.#disk.rename(this.#path, path);
       this.#path = path;
       this.#temporary = false;
@@ -206,12 +207,6 @@ export class StoredSnapshot implements SnapshotData {
     void this.checkpoint?.discard();
     // What cannot be removed now is removed at the next start.
     this.#disk.remove(this.#path).catch(() => {});
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#turn.then(work);
-    this.#turn = result.catch(() => {});
-    return result;
   }
 }
 

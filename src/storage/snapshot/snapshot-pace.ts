@@ -19,7 +19,7 @@ const shortestRestMs = 1;
 export const longestRestMs = 20;
 
 /**
- * A snapshot rests only while the log has grown by less than this part of what the snapshot has written. The log cannot become shorter
+ * A snapshot rests only while the log has grown by less than this share of what the snapshot has written. The log cannot become shorter
  * before the snapshot ends, so many writes must not delay it.
  */
 const mostLogShare = 1 / 4;

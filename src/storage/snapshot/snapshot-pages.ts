@@ -108,10 +108,10 @@ export class SnapshotPages implements OwnPages {
     const number = Math.floor(at / frameBlockBytes);
     const from = at % frameBlockBytes;
     const first = await this.#block(number);
-    const part = first?.subarray(from, from + length);
-    if (part === undefined || part.length === length) return part;
-    const rest = (await this.#block(number + 1))?.subarray(0, length - part.length);
-    const all = rest && Buffer.concat([part, rest]);
+    const piece = first?.subarray(from, from + length);
+    if (piece === undefined || piece.length === length) return piece;
+    const rest = (await this.#block(number + 1))?.subarray(0, length - piece.length);
+    const all = rest && Buffer.concat([piece, rest]);
     return all?.length === length ? all : undefined;
   }
 

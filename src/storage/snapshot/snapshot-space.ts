@@ -1,7 +1,7 @@
 import type { Disk } from '../disk/disk.ts';
 import { DiskFullError } from '../errors.ts';
 
-/** A snapshot from another server must leave this part of the free space to the log. */
+/** A snapshot from another server must leave this share of the free space to the log. */
 const SHARE_LEFT = 0.1;
 /** The free space is checked after this many bytes of the snapshot, and more often when there is little space. */
 const LOOK_AFTER_BYTES = 16 * 1024 * 1024;

@@ -55,10 +55,10 @@ async function* blocksOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Buff
   let filled = 0;
   for await (const chunk of chunks) {
     for (let from = 0; from < chunk.length; ) {
-      const part = chunk.subarray(from, from + frameBlockBytes - filled);
-      block.set(part, filled);
-      filled += part.length;
-      from += part.length;
+      const piece = chunk.subarray(from, from + frameBlockBytes - filled);
+      block.set(piece, filled);
+      filled += piece.length;
+      from += piece.length;
       if (filled === frameBlockBytes) {
         yield block;
         filled = 0;

@@ -40,7 +40,7 @@ export interface WrittenPages {
 export interface WrittenTransaction extends WrittenPlaces {
   readonly pages: Int32Array;
   readonly pageCount: number;
-  /** The command that replicates the transaction. Undefined: it goes into the log in parts, which are encoded when their turn comes. */
+  /** The command that replicates the transaction. Undefined: it goes into the log in parts, which are encoded one after the other. */
   readonly command: Uint8Array | undefined;
   readonly deletion: boolean;
 }

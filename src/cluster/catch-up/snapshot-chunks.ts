@@ -5,11 +5,11 @@ import {
   readHeadOfDatabase,
   snapshotFormat,
 } from '../../protocol/snapshot-content.ts';
-import { pagesInPart } from '../../protocol/snapshot-messages.ts';
+import { pagesInChunk } from '../../protocol/snapshot-messages.ts';
 import { wordBytes } from '../../protocol/words.ts';
 
-/** A part of the content of a snapshot. All parts together, each with its pages behind `before`, are the content. */
-export interface SnapshotPart {
+/** A chunk of the content of a snapshot. All chunks together, each with its pages behind `before`, are the content. */
+export interface SnapshotChunk {
   /** Bytes that are no pages: the beginnings of databases, and the write-ahead logs that old C servers add. */
   readonly before: Buffer;
   /** One character for each byte. Empty: there are no pages. */
@@ -19,14 +19,14 @@ export interface SnapshotPart {
   readonly pages: Buffer;
 }
 
-/** The most bytes that are no pages in one part. */
-const longestBefore = pagesInPart * pageBytes;
+/** The most bytes that are no pages in one chunk. */
+const longestBefore = pagesInChunk * pageBytes;
 
 /**
- * Cuts the content of a snapshot (protocol/snapshot-content.ts) into parts. Each has memory of its own. Content of another format
+ * Cuts the content of a snapshot (protocol/snapshot-content.ts) into chunks. Each has memory of its own. Content of another format
  * has no pages.
  */
-export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotPart> {
+export async function* chunksOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotChunk> {
   const stream = new ByteStream(chunks);
   try {
     let before: Buffer = Buffer.from(await stream.takeUpTo(2 * wordBytes));
@@ -41,8 +41,8 @@ export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
       const { imageBytes, name, walBytes } = await readHeadOfDatabase(stream);
       const pageCount = imageBytes / pageBytes;
       before = Buffer.concat([before, headOfDatabase({ name, pageCount }, walBytes)]);
-      for (let first = 1; first <= pageCount; first += pagesInPart) {
-        const count = Math.min(pagesInPart, pageCount - first + 1);
+      for (let first = 1; first <= pageCount; first += pagesInChunk) {
+        const count = Math.min(pagesInChunk, pageCount - first + 1);
         const pages = Buffer.from(await stream.take(count * pageBytes));
         yield { before, database: name, first, pages };
         before = Buffer.alloc(0);
@@ -60,6 +60,6 @@ export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
   }
 }
 
-function withoutPages(before: Buffer): SnapshotPart {
+function withoutPages(before: Buffer): SnapshotChunk {
   return { before, database: '', first: 1, pages: Buffer.alloc(0) };
 }

@@ -1,7 +1,7 @@
 import type { ReadableFile } from './disk.ts';
 
 /** Fills `targets` one after the other with the bytes from `offset`. Resolves to their number, which is smaller at the end of the file. */
-export async function readParts(
+export async function readScattered(
   file: ReadableFile,
   targets: readonly Uint8Array[],
   offset: number,
