@@ -6,7 +6,7 @@ import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import type { Rounds } from './rounds.ts';
 import type { Entry, EntryName, Index, Instant, Server, ServerId, Term, Vote } from './types.ts';
-import type { UnfinishedTransactions } from './unfinished.ts';
+import type { UnfinishedTransactions } from '../pages/sql-state-format.ts';
 
 /** The whole state of one Raft server. The other files of this folder have functions that change it. */
 export interface Core {

@@ -1,5 +1,5 @@
 import type { ErrorName } from '../base/errors.ts';
-import type { PagesInLog } from '../protocol/part-in-log.ts';
+import type { PagesInLog } from '../pages/part-in-log.ts';
 import type { PeerMessage } from './messages.ts';
 import type {
   Configuration,

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { decodeConfiguration } from '../protocol/configuration.ts';
-import type { PagesInLog } from '../protocol/part-in-log.ts';
-import { isPart, type ReleasedEntry, released, sizeOf } from '../protocol/released-entry.ts';
+import type { PagesInLog } from '../pages/part-in-log.ts';
+import { isPart, type ReleasedEntry, released, sizeOf } from './released-entry.ts';
 import type { Configuration, Entry, EntryName, Index, SnapshotMeta, Term } from './types.ts';
 
 /** A configuration, and the index of its entry. The index is 0 when the log has no configuration yet. */

@@ -1,4 +1,4 @@
-import type { ReleasedEntry } from '../protocol/released-entry.ts';
+import type { ReleasedEntry } from './released-entry.ts';
 import type { Applied, Outbound, Persist, Sender, Transition } from './events.ts';
 import type { PeerMessage } from './messages.ts';
 import type {

@@ -1,6 +1,6 @@
 import { unreachable } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
-import type { ReleasedEntry } from '../protocol/released-entry.ts';
+import type { ReleasedEntry } from './released-entry.ts';
 import { type CommittedRangeInMemory, committedFrom } from './committed-log.ts';
 import { noContact } from './contact.ts';
 import {
@@ -58,7 +58,7 @@ import { type RaftStatus, statusOf } from './status.ts';
 import { isCredible } from './terms.ts';
 import { advanceTransfer, handOverAsWitness, onTransfer } from './transfer.ts';
 import type { Entry, Index, Instant, SnapshotMeta, Term, Vote } from './types.ts';
-import { UnfinishedTransactions } from './unfinished.ts';
+import { UnfinishedTransactions } from '../pages/sql-state-format.ts';
 
 export type { RaftOptions } from './options.ts';
 export { raftOptions } from './options.ts';

@@ -1,7 +1,7 @@
 import type { Index, Instant, ServerId, Term } from '../base/ids.ts';
-import type { FiledChanges, HeldFile } from '../protocol/held-file.ts';
+import type { FiledChanges, HeldFile } from '../pages/checkpoint-port.ts';
 import type { Configuration, Entry, EntryName, Role, Server } from '../protocol/log.ts';
-import type { SharedPart } from '../protocol/shared-part.ts';
+import type { SharedPart } from '../pages/page-slice.ts';
 
 export type { Configuration, Entry, EntryName, Index, Instant, Role, Server, ServerId, Term };
 

@@ -1,5 +1,5 @@
 import type { Term } from '../base/ids.ts';
-import type { UnencodedPart } from '../protocol/unencoded-part.ts';
+import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import type { Ticket } from '../raft/events.ts';
 
 /** Takes the commands of the state machine to Raft. */

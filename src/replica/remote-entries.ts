@@ -4,7 +4,7 @@ import { counted, type TraceLine } from '../base/trace.ts';
 import { type CommandOf, decodeCommand } from '../protocol/commands.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
-import { decodePartHead, type PagesInLog } from '../protocol/part-in-log.ts';
+import { decodePartHead, type PagesInLog } from '../pages/part-in-log.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';

@@ -5,7 +5,7 @@ import type { Snapshot } from '../raft/types.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Catalog } from './catalog.ts';
 import type { Leadership } from './leadership.ts';
-import type { PageFiling } from './page-filing.ts';
+import type { PageFiling } from './checkpointing.ts';
 
 /** The dependencies of `Restorer`. */
 export interface RestorerDependencies {

@@ -3,12 +3,12 @@ import type { Clock } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { type ChangedDatabase, headOfChanges } from '../protocol/page-changes.ts';
-import { bytesOfPart, type SharedPart } from '../protocol/shared-part.ts';
+import { bytesOfPart, type SharedPart } from '../pages/page-slice.ts';
 import { headOf, headOfDatabase, snapshotBytes } from '../protocol/snapshot-content.ts';
 import type { EntryName, SnapshotData } from '../raft/types.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Image } from '../vfs/versions/image.ts';
-import type { PageFiling, VersionOf } from './page-filing.ts';
+import type { PageFiling, VersionOf } from './checkpointing.ts';
 import { SnapshotMarks, type Versions } from './snapshot-marks.ts';
 
 /** Pages copied between two turns of the event loop: about a tenth of a millisecond. */

@@ -1,6 +1,6 @@
 import type { TraceLine } from '../base/trace.ts';
 import type { CommitDelayLimits } from './group-commit.ts';
-import type { FilingDependencies } from './page-filing.ts';
+import type { FilingDependencies } from './checkpointing.ts';
 import type { SpeculationLimits } from './replica.ts';
 
 export interface StateMachineDependencies extends FilingDependencies {

@@ -12,7 +12,7 @@ import { DatabaseSettings } from './database-settings.ts';
 import { DeletedData } from './deleted-data.ts';
 import { freeInLaterTurns } from './free-in-later-turns.ts';
 import { Leadership, type LeadershipListener } from './leadership.ts';
-import { PageFiling } from './page-filing.ts';
+import { PageFiling } from './checkpointing.ts';
 import type { Proposer } from './proposer.ts';
 import type { Replica } from './replica.ts';
 import { Restorer } from './restorer.ts';

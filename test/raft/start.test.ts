@@ -1,7 +1,7 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodeConfiguration } from '../../src/protocol/configuration.ts';
-import { released } from '../../src/protocol/released-entry.ts';
+import { released } from '../../src/raft/released-entry.ts';
 import type { EntriesWanted, Event } from '../../src/raft/events.ts';
 import { Raft, raftOptions } from '../../src/raft/raft.ts';
 import type { Entry, Index, Instant, ServerId, Term } from '../../src/raft/types.ts';

@@ -2,7 +2,7 @@ import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import type { Entry } from '../../src/raft/types.ts';
-import { UnfinishedTransactions } from '../../src/raft/unfinished.ts';
+import { UnfinishedTransactions } from '../../src/pages/sql-state-format.ts';
 
 const pages = [{ number: 1, content: Buffer.alloc(pageBytes, 1) }];
 

@@ -1,6 +1,6 @@
 import type { Term } from '../../src/base/ids.ts';
 import type { RaftQuestion, RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
-import { encoded, type UnencodedPart } from '../../src/protocol/unencoded-part.ts';
+import { encoded, type UnencodedPart } from '../../src/pages/unencoded-part.ts';
 import type { RequestEvent, Ticket } from '../../src/raft/events.ts';
 import type { RaftProcess } from './network.ts';
 

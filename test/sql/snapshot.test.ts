@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { bytesOfPart, type SharedPart } from '../../src/protocol/shared-part.ts';
+import { bytesOfPart, type SharedPart } from '../../src/pages/page-slice.ts';
 import { restoreDatabases } from '../../src/replica/snapshot-reader.ts';
 import { snapshotOf } from '../../src/replica/snapshot-writer.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';

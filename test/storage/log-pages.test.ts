@@ -1,7 +1,7 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodePart, type Page, pageBytes } from '../../src/protocol/commands.ts';
-import { decodePartHead, headBytesOf, mostPagesInLog } from '../../src/protocol/part-in-log.ts';
+import { decodePartHead, headBytesOf, mostPagesInLog } from '../../src/pages/part-in-log.ts';
 import { Log } from '../../src/raft/log.ts';
 import type { Index } from '../../src/raft/types.ts';
 import { type LogAccess, LogFile } from '../../src/vfs/backing/log-file.ts';

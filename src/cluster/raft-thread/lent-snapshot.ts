@@ -1,6 +1,6 @@
-import type { FiledChanges } from '../../protocol/held-file.ts';
+import type { FiledChanges } from '../../pages/checkpoint-port.ts';
 import type { EntryName } from '../../protocol/log.ts';
-import { bytesOfPart, type SharedPart, sizeOfPart } from '../../protocol/shared-part.ts';
+import { bytesOfPart, type SharedPart, sizeOfPart } from '../../pages/page-slice.ts';
 import type { SnapshotData } from '../../raft/types.ts';
 import type { Channel } from '../../threads/channel.ts';
 import { borrowData, type LentData, lendData } from '../../threads/lent-data.ts';

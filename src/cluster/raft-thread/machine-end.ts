@@ -1,4 +1,4 @@
-import type { HeldFile } from '../../protocol/held-file.ts';
+import type { HeldFile } from '../../pages/checkpoint-port.ts';
 import type { Settlement, Transition } from '../../raft/events.ts';
 import type { StateMachine } from '../../raft/ports.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';

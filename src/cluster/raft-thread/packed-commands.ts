@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import { sharedChunkBytes } from '../../base/shared-arena.ts';
-import { encoded, type UnencodedPart } from '../../protocol/unencoded-part.ts';
+import { encoded, type UnencodedPart } from '../../pages/unencoded-part.ts';
 
 /** A command on its way to the Raft thread. Its bytes, or the pages for them, lie in memory that both threads share. */
 export type PackedCommand =

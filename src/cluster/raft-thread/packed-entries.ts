@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Index, Term } from '../../base/ids.ts';
-import type { PagesInLog } from '../../protocol/part-in-log.ts';
+import type { PagesInLog } from '../../pages/part-in-log.ts';
 import { entryTypeNumbers, entryTypeOf } from '../../protocol/peer-codec.ts';
 import type { Applied } from '../../raft/events.ts';
 import { Parcel } from '../../threads/parcel.ts';

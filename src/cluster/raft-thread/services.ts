@@ -2,7 +2,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TraceOptions } from '../../operations/observe/trace-writer.ts';
-import type { HeldFile } from '../../protocol/held-file.ts';
+import type { HeldFile } from '../../pages/checkpoint-port.ts';
 import type { Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { LongTurn } from '../../runtime/process/turn-watch.ts';

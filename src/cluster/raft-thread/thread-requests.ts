@@ -1,5 +1,5 @@
 import type { Term } from '../../base/ids.ts';
-import type { UnencodedPart } from '../../protocol/unencoded-part.ts';
+import type { UnencodedPart } from '../../pages/unencoded-part.ts';
 import type { Ticket } from '../../raft/events.ts';
 import type { Batches } from '../../replica/proposer.ts';
 import type { Channel } from '../../threads/channel.ts';

@@ -1,4 +1,4 @@
-import type { FiledDatabase } from '../../protocol/held-file.ts';
+import type { FiledDatabase } from '../../pages/checkpoint-port.ts';
 import { beginChangedPages } from '../../protocol/page-changes.ts';
 import { headOf, headOfDatabase, snapshotBytes } from '../../protocol/snapshot-content.ts';
 import type { SnapshotData } from '../../raft/types.ts';

@@ -1,4 +1,4 @@
-import { headBytesOf, type PartInLog } from '../../protocol/part-in-log.ts';
+import { headBytesOf, type PartInLog } from '../../pages/part-in-log.ts';
 import type { Entry } from '../../raft/types.ts';
 import { batchHeadersBytes } from './segment.ts';
 import type { Batch } from './segment-reader.ts';

@@ -1,4 +1,4 @@
-import { isPart, type ReleasedEntry, released } from '../../protocol/released-entry.ts';
+import { isPart, type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { type EntryPlace, partAt } from '../log/entry-place.ts';
 

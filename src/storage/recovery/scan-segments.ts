@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Index, Term } from '../../base/ids.ts';
-import type { ReleasedEntry } from '../../protocol/released-entry.ts';
+import type { ReleasedEntry } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { closedSegmentName, parseFileName } from '../directory/file-names.ts';
 import { readingAhead } from '../disk/read-ahead.ts';

@@ -1,6 +1,6 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import { decodePartHead } from '../../protocol/part-in-log.ts';
-import { type ReleasedEntry, released } from '../../protocol/released-entry.ts';
+import { decodePartHead } from '../../pages/part-in-log.ts';
+import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry, Index } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk/disk.ts';
 import { type EntryPlace, partAt, visitPlaces } from '../log/entry-place.ts';

@@ -1,5 +1,5 @@
 import { pageBytes } from '../../protocol/commands.ts';
-import type { PageRun } from '../../protocol/unencoded-part.ts';
+import type { PageRun } from '../../pages/unencoded-part.ts';
 import type { ScratchFile } from '../backing/scratch-file.ts';
 import { noSource } from '../backing/slot-table.ts';
 import { Frames, framesPerSlab } from './frames.ts';

@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import type { FiledDatabase } from '../../protocol/held-file.ts';
+import type { FiledDatabase } from '../../pages/checkpoint-port.ts';
 import type { CheckpointSource } from '../backing/checkpoint-source.ts';
 import { slotsPerGroup } from '../backing/slot-table.ts';
 import type { SpeculativeTransaction } from '../files/paged-database.ts';

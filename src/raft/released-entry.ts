@@ -1,6 +1,6 @@
-import { partPlaceOf } from './commands.ts';
-import type { Entry, EntryName } from './log.ts';
-import type { PartInLog } from './part-in-log.ts';
+import { partPlaceOf } from '../protocol/commands.ts';
+import type { Entry, EntryName } from '../protocol/log.ts';
+import type { PartInLog } from '../pages/part-in-log.ts';
 
 /** An entry whose data is only on the disk. */
 export interface ReleasedEntry extends EntryName {

@@ -1,5 +1,5 @@
 import { partPlaceOf } from '../protocol/commands.ts';
-import type { Entry, Term } from './types.ts';
+import type { Entry, Term } from '../raft/types.ts';
 
 /**
  * The transactions of which the state machine has some parts, but not the last one. A snapshot cannot hold half a transaction, so it

@@ -1,6 +1,6 @@
 import type { Clock } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
-import type { FiledChanges, HeldFile } from '../protocol/held-file.ts';
+import type { FiledChanges, HeldFile } from '../pages/checkpoint-port.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import type { CheckpointSource, PageFile } from '../vfs/backing/checkpoint-source.ts';
 import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';

@@ -1,4 +1,4 @@
-import { pageBytes } from './commands.ts';
+import { pageBytes } from '../protocol/commands.ts';
 import type { PageRun } from './unencoded-part.ts';
 
 /** Bytes that end with pages. The pages are still where they are, in memory that all threads share. */

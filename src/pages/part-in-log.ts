@@ -1,6 +1,6 @@
 import { WireError } from '../base/errors.ts';
-import { highestPage, type PartPlace, partPlaceOf, timeAt } from './commands.ts';
-import { wordBytes } from './words.ts';
+import { highestPage, type PartPlace, partPlaceOf, timeAt } from '../protocol/commands.ts';
+import { wordBytes } from '../protocol/words.ts';
 
 /** Only parts with up to so many pages can leave them in the log. Servers make smaller ones. */
 export const mostPagesInLog = 256;

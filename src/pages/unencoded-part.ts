@@ -1,4 +1,4 @@
-import { addTime, encodePart, type Page, type PartPlace, pageBytes } from './commands.ts';
+import { addTime, encodePart, type Page, type PartPlace, pageBytes } from '../protocol/commands.ts';
 
 /** Pages that lie behind each other, in memory that all threads share. */
 export interface PageRun {
