@@ -12,13 +12,14 @@ const imports = {
   base: '',
   protocol: '',
   raft: 'protocol',
+  pages: 'protocol raft',
   native: '',
   threads: '',
-  storage: 'protocol raft native',
-  vfs: 'protocol',
+  storage: 'protocol raft pages native',
+  vfs: 'protocol pages',
   changes: 'protocol',
   sql: 'protocol vfs',
-  replica: 'protocol raft vfs sql',
+  replica: 'protocol raft pages vfs sql',
   'gateway/ports': 'protocol raft',
   'gateway/statements': 'sql gateway/ports',
   'gateway/waiting': 'sql gateway/ports',
@@ -43,11 +44,13 @@ const imports = {
   'security/tls': 'native client security/certificates operations/settings runtime/process',
   'cluster/peers':
     'protocol raft native client admin cluster/catch-up runtime/sockets security/tls',
-  'cluster/consensus': 'protocol raft replica storage gateway/ports runtime/process cluster/peers',
+  'cluster/consensus':
+    'protocol raft pages replica storage gateway/ports runtime/process cluster/peers',
   'operations/observe':
     'protocol raft storage gateway/ports security/certificates operations/settings runtime/process security/tls cluster/peers cluster/consensus',
   feed: 'protocol storage vfs replica changes formats client runtime/slices operations/observe',
-  'operations/offline': 'feed protocol raft storage archive runtime/process cluster/consensus',
+  'operations/offline':
+    'feed protocol raft pages storage archive runtime/process cluster/consensus',
   'runtime/sql-threads': 'native storage vfs sql gateway/ports runtime/process',
   'frontends/dqlite':
     'protocol native gateway/ports gateway/sessions gateway runtime/sockets runtime/process security/tls operations/observe',
@@ -59,7 +62,7 @@ const imports = {
   'cluster/scrub':
     'protocol threads runtime/process native storage client admin operations/observe',
   'cluster/raft-thread':
-    'protocol raft threads replica native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
+    'protocol raft pages threads replica native storage runtime/sockets runtime/process cluster/peers cluster/consensus operations/observe cluster/scrub',
   'cluster/members':
     'protocol raft storage replica gateway/ports client admin operations/settings runtime/process cluster/consensus cluster/scrub cluster/raft-thread',
   console: 'formats operations/observe',
@@ -94,7 +97,17 @@ function moduleOf(path: string): string | undefined {
 }
 
 /** Folders that decide and touch nothing: time, chance and the outside are handed to them. */
-const pureFolders = ['threads', 'protocol', 'raft', 'vfs', 'changes', 'sql', 'replica', 'gateway'];
+const pureFolders = [
+  'threads',
+  'protocol',
+  'raft',
+  'pages',
+  'vfs',
+  'changes',
+  'sql',
+  'replica',
+  'gateway',
+];
 
 const root = join(import.meta.dirname, '..');
 

@@ -1,27 +1,13 @@
 import { WireError } from '../base/errors.ts';
 import { highestPage, type PartPlace, partPlaceOf, timeAt } from '../protocol/commands.ts';
 import { wordBytes } from '../protocol/words.ts';
+import type { RestInLog } from '../raft/released-entry.ts';
 
 /** Only parts with up to so many pages can leave them in the log. Servers make smaller ones. */
 export const mostPagesInLog = 256;
 
-/** Where the log of this server has the pages of a part of a transaction. They lie behind each other. */
-export interface PagesInLog {
-  /** The closed segment. */
-  readonly segment: { readonly path: string };
-  /** The batch with the pages. Its checksums tell whether they are whole. */
-  readonly batchAt: number;
-  readonly batchBytes: number;
-  /** Where the first page begins in the file. */
-  readonly pagesAt: number;
-}
-
-/** A part of a transaction whose pages stay in the log. */
-export interface PartInLog {
-  /** The command up to its first page. */
-  readonly head: Buffer;
-  readonly pages: PagesInLog;
-}
+/** Where the log of this server has the pages of a part, one behind the other. The head of the part comes before them. */
+export type PagesInLog = RestInLog;
 
 /** What a part of a transaction says beside the contents of its pages. */
 export interface PartHead extends PartPlace {

@@ -1,20 +1,33 @@
 import { partPlaceOf } from '../protocol/commands.ts';
+import { headOf } from '../protocol/snapshot-content.ts';
+import type { SnapshotGate, StateFormat } from '../raft/state-format.ts';
 import type { Entry, Term } from '../raft/types.ts';
+
+/** The log entries and snapshots of the databases, for Raft. C servers and older releases cannot read parts of transactions. */
+export const sqlStateFormat: StateFormat = {
+  emptySnapshot: headOf(0),
+  isExtension: isPart,
+  createGate: () => new UnfinishedTransactions(),
+};
+
+/** Whether the entry has a part of a transaction. */
+export function isPart({ data, type }: Entry): boolean {
+  return type === 'command' && partPlaceOf(data) !== undefined;
+}
 
 /**
  * The transactions of which the state machine has some parts, but not the last one. A snapshot cannot hold half a transaction, so it
  * waits until there is none: the log has all parts as long as they are needed.
  */
-export class UnfinishedTransactions {
+class UnfinishedTransactions implements SnapshotGate {
   /** The names of their databases. A database has one at a time. */
   readonly #databases = new Set<string>();
   #term = 0 as Term;
 
-  get any(): boolean {
-    return this.#databases.size > 0;
+  get isOpen(): boolean {
+    return this.#databases.size === 0;
   }
 
-  /** The state machine gets this entry. */
   applied({ data, term, type }: Entry): void {
     // The next leader does not complete the transactions of the last one. The state machine drops them at the same entry.
     if (term !== this.#term) this.#databases.clear();
@@ -25,8 +38,7 @@ export class UnfinishedTransactions {
     else this.#databases.add(part.name);
   }
 
-  /** The state machine gets a snapshot. */
-  clear(): void {
+  restored(): void {
     this.#databases.clear();
   }
 }

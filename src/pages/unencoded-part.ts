@@ -1,11 +1,5 @@
 import { addTime, encodePart, type Page, type PartPlace, pageBytes } from '../protocol/commands.ts';
-
-/** Pages that lie behind each other, in memory that all threads share. */
-export interface PageRun {
-  readonly memory: SharedArrayBuffer;
-  readonly start: number;
-  readonly count: number;
-}
+import type { PageRun } from './page-slice.ts';
 
 /**
  * A part of a transaction before it is encoded. Its pages stay as they are until the transaction is committed or dropped, so another thread can

@@ -5,8 +5,8 @@ import type { RaftOptions } from './options.ts';
 import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import type { Rounds } from './rounds.ts';
+import type { SnapshotGate } from './state-format.ts';
 import type { Entry, EntryName, Index, Instant, Server, ServerId, Term, Vote } from './types.ts';
-import type { UnfinishedTransactions } from '../pages/sql-state-format.ts';
 
 /** The whole state of one Raft server. The other files of this folder have functions that change it. */
 export interface Core {
@@ -53,8 +53,7 @@ export interface Core {
   /**
    * The snapshots that this server takes. `taking`: one is being written. `retryAt`: the next one may start when this
    * index is applied. `sizeBytes`: the size of the last one. `wanted`: the next one is due now. `replaces`: it is
-   * due even if nothing was applied since the last one, because files on the disk are damaged. None is taken while there are `unfinished`
-   * transactions.
+   * due even if nothing was applied since the last one, because files on the disk are damaged. None is taken while the `gate` is closed.
    */
   readonly snapshots: {
     taking: boolean;
@@ -62,7 +61,7 @@ export interface Core {
     sizeBytes: number;
     wanted: boolean;
     replaces: boolean;
-    readonly unfinished: UnfinishedTransactions;
+    readonly gate: SnapshotGate;
   };
 }
 

@@ -19,6 +19,7 @@ import type { PeerMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
 import type { RaftStore, StateMachine, Transport, TransportEvents } from './ports.ts';
 import { Raft } from './raft.ts';
+import type { StateFormat } from './state-format.ts';
 import type { RaftStatus } from './status.ts';
 import type {
   Entry,
@@ -27,6 +28,7 @@ import type {
   Instant,
   ServerId,
   Snapshot,
+  SnapshotData,
   SnapshotMeta,
   Term,
 } from './types.ts';
@@ -37,6 +39,7 @@ export interface DriverDependencies {
   readonly store: RaftStore;
   readonly transport: Transport;
   readonly machine: StateMachine;
+  readonly format: StateFormat;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -98,10 +101,10 @@ export class Driver implements TransportEvents {
 
   /** Loads the log and the newest snapshot from the disk, and then takes part in the cluster. */
   async start(): Promise<void> {
-    const { clock, machine, options, random, store } = this.#deps;
-    const loaded = await loadInto(machine, store);
+    const { clock, format, machine, options, random, store } = this.#deps;
+    const loaded = await loadInto(machine, store, format);
     if (this.#stopped) return;
-    this.#raft = new Raft(options, { now: clock.now(), ...loaded }, random);
+    this.#raft = new Raft(options, { now: clock.now(), ...loaded }, random, format);
     store.space?.onChange(() => this.#spaceChanged());
     this.#changed(this.#raft.transition);
     if (this.#lacksSpace()) this.#spaceChanged();
@@ -343,16 +346,19 @@ export class Driver implements TransportEvents {
       this.#handle({ type: 'snapshotTaken', meta: undefined });
       return;
     }
-    const data = machine.takeSnapshot();
+    const taking = machine.takeSnapshot();
+    const neededFrom = this.#raft?.neededFrom;
+    let data: SnapshotData | undefined;
     let taken: SnapshotMeta | undefined;
     let sizeBytes = 0;
     try {
-      sizeBytes = await store.writeSnapshot({ meta, data, neededFrom: this.#raft?.neededFrom });
+      data = await taking;
+      sizeBytes = await store.writeSnapshot({ meta, data, neededFrom });
       taken = meta;
     } catch (error) {
       logger.warn({ err: error, index: meta.index }, 'snapshot could not be written');
     }
-    data.release();
+    data?.release();
     this.#handle({ type: 'snapshotTaken', meta: taken, sizeBytes });
   }
 

@@ -1,6 +1,6 @@
 import type { ErrorName } from '../base/errors.ts';
-import type { PagesInLog } from '../pages/part-in-log.ts';
 import type { PeerMessage } from './messages.ts';
+import type { RestInLog } from './released-entry.ts';
 import type {
   Configuration,
   Entry,
@@ -23,15 +23,15 @@ export type Ticket = number;
 
 /**
  * A membership change. Each change affects one server (Raft dissertation, section 4.1). With `force` the change is made
- * even if too few voters are left to commit writes. `knowsParts`: the new server can read transactions in parts. For
- * another one the leader first takes a snapshot that has them.
+ * even if too few voters are left to commit writes. `knowsExtensions`: the new server can read all entries (see `StateFormat`). For
+ * another one the leader first takes a snapshot that covers the extensions.
  */
 export type Change =
   | {
       readonly kind: 'add';
       readonly id: ServerId;
       readonly address: string;
-      readonly knowsParts?: boolean;
+      readonly knowsExtensions?: boolean;
     }
   | { readonly kind: 'assign'; readonly id: ServerId; readonly role: Role; readonly force?: true }
   | { readonly kind: 'remove'; readonly id: ServerId; readonly force?: true }
@@ -43,7 +43,7 @@ export type Change =
       readonly kind: 'replace';
       readonly id: ServerId;
       readonly by: ServerId;
-      readonly knowsParts?: boolean;
+      readonly knowsExtensions?: boolean;
     }
   /** The member has a new address. A member that had it before gets the old address of this one, until it tells its own. */
   | { readonly kind: 'move'; readonly id: ServerId; readonly address: string };
@@ -198,8 +198,8 @@ export interface Persist {
 export interface Applied {
   readonly entry: Entry;
   readonly ticket: Ticket | undefined;
-  /** The data of the entry ends before its pages, which are here: see protocol/part-in-log.ts. Absent: the data is whole. */
-  readonly pages?: PagesInLog | undefined;
+  /** The data of the entry is only the head of its command. Absent: the data is whole. */
+  readonly rest?: RestInLog | undefined;
 }
 
 /** The outcome of a ticket. Committed proposals get none: they are in `Effects.apply` with their ticket. */

@@ -218,7 +218,7 @@ export function onInstallSnapshot(core: Core, from: Sender, message: InstallSnap
   core.commitIndex = index;
   core.appliedIndex = index;
   core.unappliedBytes = 0;
-  core.snapshots.unfinished.clear();
+  core.snapshots.gate.restored();
   answer(core, from, 0 as Index, index, 0);
 }
 

@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { decodeConfiguration } from '../protocol/configuration.ts';
-import type { PagesInLog } from '../pages/part-in-log.ts';
-import { isPart, type ReleasedEntry, released, sizeOf } from './released-entry.ts';
+import { type ReleasedEntry, type RestInLog, released, sizeOf } from './released-entry.ts';
+import { plainFormat, type StateFormat } from './state-format.ts';
 import type { Configuration, Entry, EntryName, Index, SnapshotMeta, Term } from './types.ts';
 
 /** A configuration, and the index of its entry. The index is 0 when the log has no configuration yet. */
@@ -10,10 +10,10 @@ export interface ConfigurationAt {
   readonly configuration: Configuration;
 }
 
-/** See `Log.partOnDisk`. The data of the entry is the head of the part. */
-export interface PartOnDisk {
+/** See `Log.stubAt`. The data of the entry is the head of the command. */
+export interface StubEntry {
   readonly entry: Entry;
-  readonly pages: PagesInLog;
+  readonly rest: RestInLog;
   /** The size of the whole data. */
   readonly sizeBytes: number;
 }
@@ -29,6 +29,7 @@ const nothing: ConfigurationAt = { index: zero, configuration: { servers: [] } }
  * committed or not (Raft paper, section 6: "a server always uses the latest configuration in its log").
  */
 export class Log {
+  readonly #format: StateFormat;
   #entries: (Entry | ReleasedEntry)[] = [];
   /** The index of the first entry of `#entries`. If there is none, the index that the next entry will have. */
   #firstIndex = 1;
@@ -41,7 +42,7 @@ export class Log {
   /** The writes that are not on the disk yet. When a write is, all entries up to its `lastIndex` are too. */
   readonly #writes: { write: number; lastIndex: Index }[] = [];
   #bytesBehindSnapshot = 0;
-  #lastPartIndex = zero;
+  #lastExtensionIndex = zero;
   /** The data of all entries up to this one has left the memory. */
   #releasedIndex = zero;
   /** The data size of the entries in memory. */
@@ -58,7 +59,9 @@ export class Log {
     snapshot: SnapshotMeta | undefined,
     entries: readonly Entry[],
     older: readonly (Entry | ReleasedEntry)[] = [],
+    format = plainFormat,
   ) {
+    this.#format = format;
     if (snapshot !== undefined) this.resetTo(snapshot);
     const [first] = older.length > 0 ? older : entries;
     const last = entries.at(-1) ?? older.at(-1);
@@ -98,9 +101,9 @@ export class Log {
     return this.#bytesBehindSnapshot;
   }
 
-  /** The newest entry with a part of a transaction. C servers and older versions cannot read it. 0: there is none. */
-  get lastPartIndex(): Index {
-    return this.#lastPartIndex;
+  /** The newest entry that some servers cannot read: see `StateFormat`. 0: there is none. */
+  get lastExtensionIndex(): Index {
+    return this.#lastExtensionIndex;
   }
 
   /** The oldest entry of each of the last terms that this log has had since the start, also if a snapshot has taken its place. */
@@ -161,19 +164,19 @@ export class Log {
     const entry = this.#entries[at];
     if (entry?.data === undefined) return undefined;
     if (this.holds(index)) return entry;
-    this.#entries[at] = released(entry);
+    this.#entries[at] = released(entry, this.#isExtension(entry));
     this.#memoryBytes -= entry.data.length;
     return entry;
   }
 
-  /** A part of a transaction that the state machine can take without its data. Undefined: it needs the data. */
-  partOnDisk(index: Index): PartOnDisk | undefined {
+  /** A command that the state machine can take without most of its data. Undefined: it needs all. */
+  stubAt(index: Index): StubEntry | undefined {
     if (this.holds(index) || !this.#isAsFound) return undefined;
     const known = this.#entries[index - this.#firstIndex];
-    if (known?.data !== undefined || known?.part === undefined) return undefined;
-    const { part, sizeBytes, term } = known;
-    const entry: Entry = { index, term, type: 'command', data: part.head };
-    return { entry, pages: part.pages, sizeBytes };
+    if (known?.data !== undefined || known?.stub === undefined) return undefined;
+    const { sizeBytes, stub, term } = known;
+    const entry: Entry = { index, term, type: 'command', data: stub.head };
+    return { entry, rest: stub.rest, sizeBytes };
   }
 
   /** The entries from `from` on, which must be in memory: see `firstOf`. */
@@ -207,11 +210,15 @@ export class Log {
     }
     this.#memoryBytes += entry.data?.length ?? 0;
     if (entry.index > this.snapshotIndex) this.#bytesBehindSnapshot += sizeOf(entry);
-    if (isPart(entry)) this.#lastPartIndex = entry.index;
+    if (this.#isExtension(entry)) this.#lastExtensionIndex = entry.index;
     if (entry.data === undefined || entry.type !== 'change') return;
     if (entry.index <= this.configuration.index) return;
     const configuration = decodeConfiguration(entry.data);
     this.#configurations.push({ index: entry.index, configuration });
+  }
+
+  #isExtension(entry: Entry | ReleasedEntry): boolean {
+    return entry.data === undefined ? entry.isExtension : this.#format.isExtension(entry);
   }
 
   /** Removes the entry at `index` and all entries after it, with the configurations in them. */
@@ -228,8 +235,9 @@ export class Log {
     }
     const last = this.lastIndex;
     this.#releasedIndex = Math.min(this.#releasedIndex, last) as Index;
-    if (this.#lastPartIndex > last) {
-      this.#lastPartIndex = this.#entries.findLast(isPart)?.index ?? zero;
+    if (this.#lastExtensionIndex > last) {
+      this.#lastExtensionIndex =
+        this.#entries.findLast((entry) => this.#isExtension(entry))?.index ?? zero;
     }
     this.#configurations = this.#configurations.filter((at) => at.index <= last);
     this.#termStarts = this.#termStarts.filter((start) => start.index <= last);
@@ -242,7 +250,7 @@ export class Log {
     this.#entries = [];
     this.#termStarts = [];
     this.#needed = undefined;
-    this.#lastPartIndex = zero;
+    this.#lastExtensionIndex = zero;
     this.#bytesBehindSnapshot = 0;
     this.#firstIndex = meta.index + 1;
     this.#releasedIndex = meta.index;
@@ -290,7 +298,7 @@ export class Log {
     while (this.#memoryBytes > keepBytes && this.#releasedIndex < last) {
       const at = this.#releasedIndex + 1 - this.#firstIndex;
       const entry = this.entry((this.#releasedIndex + 1) as Index);
-      this.#entries[at] = released(entry);
+      this.#entries[at] = released(entry, this.#isExtension(entry));
       this.#releasedIndex = entry.index;
       this.#memoryBytes -= entry.data.length;
     }

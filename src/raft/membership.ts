@@ -108,7 +108,7 @@ export function advanceChange(core: Core, leader: Leader): void {
 /** Whether a new server can read the entries that it gets. It gets the newest snapshot, and what is behind it. */
 function isReadable({ log }: Core, change: Change): boolean {
   const isNew = change.kind === 'add' || change.kind === 'replace';
-  return !isNew || change.knowsParts === true || log.lastPartIndex <= log.snapshotIndex;
+  return !isNew || change.knowsExtensions === true || log.lastExtensionIndex <= log.snapshotIndex;
 }
 
 function start(core: Core, leader: Leader, pending: PendingChange): void {

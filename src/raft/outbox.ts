@@ -1,5 +1,4 @@
 import type { ErrorName } from '../base/errors.ts';
-import type { PagesInLog } from '../pages/part-in-log.ts';
 import type {
   Applied,
   Effects,
@@ -12,6 +11,7 @@ import type {
   Transition,
 } from './events.ts';
 import type { PeerMessage } from './messages.ts';
+import type { RestInLog } from './released-entry.ts';
 import type { Entry, Index, Server, Snapshot, SnapshotMeta, Term, Vote } from './types.ts';
 
 /** Collects the effects of one event. */
@@ -68,9 +68,9 @@ export class Outbox {
     this.#then.push({ to, message });
   }
 
-  /** @param pages see `Applied` */
-  apply(entry: Entry, ticket: Ticket | undefined, pages?: PagesInLog): void {
-    this.#apply.push(pages === undefined ? { entry, ticket } : { entry, ticket, pages });
+  /** @param rest see `Applied` */
+  apply(entry: Entry, ticket: Ticket | undefined, rest?: RestInLog): void {
+    this.#apply.push(rest === undefined ? { entry, ticket } : { entry, ticket, rest });
   }
 
   done(ticket: Ticket, index: Index): void {

@@ -1,6 +1,6 @@
-import type { ReleasedEntry } from './released-entry.ts';
 import type { Applied, Outbound, Persist, Sender, Transition } from './events.ts';
 import type { PeerMessage } from './messages.ts';
+import type { ReleasedEntry } from './released-entry.ts';
 import type {
   Entry,
   Index,
@@ -106,7 +106,7 @@ export interface TransportEvents {
 }
 
 /**
- * Applies committed entries to the databases. src/sql implements it. Calls are carried out in order. They return no
+ * Applies committed entries to the databases. src/replica implements it. Calls are carried out in order. They return no
  * outcome, because the state machine may run on another thread.
  */
 export interface StateMachine {
@@ -126,7 +126,7 @@ export interface StateMachine {
    */
   transition(transition: Transition): void;
   /** Pins the state after the last applied entry until it is released. Must not be called during `restore`. */
-  takeSnapshot(): SnapshotData;
+  takeSnapshot(): SnapshotData | Promise<SnapshotData>;
   /** Replaces the whole state. Entries that are applied after this call wait until it has resolved. */
   restore(snapshot: Snapshot): Promise<void>;
 }

@@ -1,6 +1,5 @@
 import { unreachable } from '../base/assert.ts';
 import type { Random } from '../base/random.ts';
-import type { ReleasedEntry } from './released-entry.ts';
 import { type CommittedRangeInMemory, committedFrom } from './committed-log.ts';
 import { noContact } from './contact.ts';
 import {
@@ -39,6 +38,7 @@ import type { RaftOptions } from './options.ts';
 import { Outbox } from './outbox.ts';
 import { advanceReads, onRead, renewLease } from './reads.ts';
 import { onEntriesRead } from './released-entries.ts';
+import type { ReleasedEntry } from './released-entry.ts';
 import {
   advanceCommit,
   appendEntry,
@@ -54,11 +54,11 @@ import {
   takeWhenDue,
 } from './snapshots.ts';
 import { spaceIn } from './space.ts';
+import { plainFormat } from './state-format.ts';
 import { type RaftStatus, statusOf } from './status.ts';
 import { isCredible } from './terms.ts';
 import { advanceTransfer, handOverAsWitness, onTransfer } from './transfer.ts';
 import type { Entry, Index, Instant, SnapshotMeta, Term, Vote } from './types.ts';
-import { UnfinishedTransactions } from '../pages/sql-state-format.ts';
 
 export type { RaftOptions } from './options.ts';
 export { raftOptions } from './options.ts';
@@ -86,8 +86,8 @@ export class Raft {
   readonly #core: Core;
   #transition: Transition;
 
-  constructor(options: RaftOptions, start: RaftStart, random: Random) {
-    const log = new Log(start.snapshot, start.entries, start.older);
+  constructor(options: RaftOptions, start: RaftStart, random: Random, format = plainFormat) {
+    const log = new Log(start.snapshot, start.entries, start.older, format);
     if (start.snapshot !== undefined) {
       log.compact(start.snapshot, options.snapshotTrailing, options.snapshotTrailingBytes);
     }
@@ -134,7 +134,7 @@ export class Raft {
         sizeBytes: 0,
         wanted: false,
         replaces: false,
-        unfinished: new UnfinishedTransactions(),
+        gate: format.createGate(),
       },
     };
     // The only voter starts its election at once if there can be no other leader.

@@ -154,9 +154,9 @@ export function sendHeartbeat(
 
 /** Whether the log has the entry `next`, and knows the term of the entry before it. */
 function hasEntries({ log }: Core, next: Index): boolean {
-  // An empty server may be one that cannot read parts of transactions. A snapshot has them whole.
-  const hasPartsInSnapshot = log.lastPartIndex > 0 && log.lastPartIndex <= log.snapshotIndex;
-  if (next === 1 && hasPartsInSnapshot) return false;
+  // An empty server may be one that cannot read extensions. It can read a snapshot that covers them.
+  const { lastExtensionIndex, snapshotIndex } = log;
+  if (next === 1 && lastExtensionIndex > 0 && lastExtensionIndex <= snapshotIndex) return false;
   return next >= log.firstIndex && log.termAt((next - 1) as Index) !== undefined;
 }
 
@@ -300,8 +300,8 @@ export function advanceCommit(core: Core, leader: Leader): void {
 
 /**
  * Gives committed entries to the state machine. A follower first waits until they are on its own disk, because a
- * snapshot must not have entries that the log does not have. Entries that are only on the disk follow when they are read, but the pages of large
- * transactions may stay there.
+ * snapshot must not have entries that the log does not have. Entries that are only on the disk follow when they are read, unless they have
+ * a stub.
  */
 export function handOut(core: Core): void {
   const { log, outbox, state } = core;
@@ -309,14 +309,14 @@ export function handOut(core: Core): void {
   const until = leads ? core.commitIndex : Math.min(core.commitIndex, log.durableIndex);
   while (core.appliedIndex < until && !isDueBeforeRest(core)) {
     const index = (core.appliedIndex + 1) as Index;
-    const part = log.partOnDisk(index);
-    const held = part?.entry ?? log.take(index);
+    const stub = log.stubAt(index);
+    const held = stub?.entry ?? log.take(index);
     const entry = held ?? entryFromDisk(core, index);
     if (entry === undefined) return;
-    outbox.apply(entry, leads ? state.tickets.get(index) : undefined, part?.pages);
+    outbox.apply(entry, leads ? state.tickets.get(index) : undefined, stub?.rest);
     if (leads) state.tickets.delete(index);
-    core.snapshots.unfinished.applied(entry);
+    core.snapshots.gate.applied(entry);
     core.appliedIndex = index;
-    core.unappliedBytes -= part?.sizeBytes ?? entry.data.length;
+    core.unappliedBytes -= stub?.sizeBytes ?? entry.data.length;
   }
 }

@@ -35,8 +35,8 @@ function isMoment({ log, options, unappliedBytes }: Core): boolean {
  */
 function isDue(core: Core): boolean {
   const { appliedIndex, log, options, snapshots } = core;
-  const { replaces, retryAt, taking, unfinished, wanted } = snapshots;
-  if (taking || unfinished.any || appliedIndex < retryAt) return false;
+  const { gate, replaces, retryAt, taking, wanted } = snapshots;
+  if (taking || !gate.isOpen || appliedIndex < retryAt) return false;
   // After a start the log may be long, but nothing of it is applied yet.
   if (appliedIndex <= log.snapshotIndex && !(replaces && appliedIndex > 0)) return false;
   const few = appliedIndex - log.snapshotIndex < options.snapshotThreshold;

@@ -1,6 +1,7 @@
 import type { Clock } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
-import type { FiledChanges, HeldFile } from '../pages/checkpoint-port.ts';
+import { SerialQueue } from '../base/serial-queue.ts';
+import type { HeldCheckpoint, NewPlaces, PinnedState } from '../pages/checkpoint-port.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import type { CheckpointSource, PageFile } from '../vfs/backing/checkpoint-source.ts';
 import { deletedDatabasePage, freePages } from '../vfs/page-one.ts';
@@ -9,10 +10,10 @@ import type { Database } from '../vfs/versions/database.ts';
 import { publishCheckpointed } from '../vfs/versions/publish-steps.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { type FreedPages, peekAt } from './freed-pages.ts';
-import { restoreSnapshot } from './snapshot-reader.ts';
+import { restoreDatabases } from './snapshot-reader.ts';
 
-/** The dependencies of `PageFiling`. */
-export interface FilingDependencies {
+/** The dependencies of `Checkpointing`. */
+export interface CheckpointingDependencies {
   readonly clock: Clock;
   readonly store: PageStore;
   /** Opens a checkpoint for reading single pages. Undefined: all pages are in memory. */
@@ -25,7 +26,7 @@ export interface VersionOf {
   readonly version: Version;
 }
 
-/** The page file is opened when so much of the memory has pages, and closed when it has fewer and none is absent. */
+/** The checkpoint is opened when so much of the memory has pages, and closed when it has fewer and all are resident. */
 const fullShare = { open: 0.5, close: 0.4 };
 /** After a start pages come into memory until it is so full. */
 const readAheadShare = 0.9;
@@ -40,10 +41,10 @@ const pagesPerTurn = 2048;
  * Lets pages stay in the newest checkpoint instead of the memory. The memory must know for each page where it is there. So the
  * store tells it after each checkpoint which pages have a new place.
  */
-export class PageFiling {
-  readonly #deps: FilingDependencies;
+export class Checkpointing {
+  readonly #deps: CheckpointingDependencies;
   /** The checkpoints are followed one after another. */
-  #turn: Promise<void> = Promise.resolve();
+  readonly #queue = new SerialQueue();
   #following = 0;
   #restores = 0;
   readonly #freed: FreedPages;
@@ -51,7 +52,7 @@ export class PageFiling {
   #isWaiting = false;
 
   /** @param onCapacity called when writers need not wait for a checkpoint any more */
-  constructor(deps: FilingDependencies, freed: FreedPages, onCapacity: () => void) {
+  constructor(deps: CheckpointingDependencies, freed: FreedPages, onCapacity: () => void) {
     this.#deps = deps;
     this.#freed = freed;
     this.#onCapacity = onCapacity;
@@ -79,12 +80,12 @@ export class PageFiling {
     this.#onCapacity();
   }
 
-  #places(): SnapshotData['places'] {
+  #places(): PinnedState['wantsPlaces'] {
     const { openPageFile, store } = this.#deps;
     if (openPageFile === undefined) return undefined;
     this.#closeUnneeded();
-    const { checkpoint: filed, livePages, mostFrames } = store.memory;
-    if (filed !== undefined || this.#following > 0) return 'changed';
+    const { checkpoint, livePages, mostFrames } = store.memory;
+    if (checkpoint !== undefined || this.#following > 0) return 'changed';
     const isFull = livePages > mostFrames * fullShare.open;
     return isFull || this.#freed.isDue ? 'all' : undefined;
   }
@@ -101,7 +102,7 @@ export class PageFiling {
   }
 
   /** For a snapshot of these versions, which it keeps pinned. */
-  forSnapshot(versions: readonly VersionOf[]): Pick<SnapshotData, 'filed' | 'places'> {
+  forSnapshot(versions: readonly VersionOf[]): Pick<PinnedState, 'placed' | 'wantsPlaces'> {
     const restores = this.#restores;
     const { openPageFile, store } = this.#deps;
     const { changedPages } = store;
@@ -109,8 +110,8 @@ export class PageFiling {
     // Then no writer waits.
     if (places === undefined && openPageFile !== undefined) store.checkpointedPages = changedPages;
     return {
-      places,
-      filed: (changes) => {
+      wantsPlaces: places,
+      placed: (changes) => {
         // A snapshot of the leader has replaced everything, and the checkpoint is in another file.
         if (restores !== this.#restores) return changes.release();
         void this.#followLater(versions, changes).finally(() => this.#letWritersGoOn(changedPages));
@@ -118,33 +119,34 @@ export class PageFiling {
     };
   }
 
-  #followLater(versions: readonly VersionOf[], changes: FiledChanges): Promise<void> {
+  #followLater(versions: readonly VersionOf[], changes: NewPlaces): Promise<void> {
     for (const { database, version } of versions) database.pin(version);
     this.#following++;
-    this.#turn = this.#turn
-      .then(() => this.#follow(versions, changes))
+    return this.#queue.run(async () => {
       // The next checkpoint has other places. The file cannot be opened only when it was removed.
-      .catch(() => changes.release())
-      .finally(() => {
-        this.#following--;
-        for (const { database, version } of versions) database.unpin(version);
-        // The checkpoint keeps its disk space as long as it is open here.
-        this.#closeUnneeded();
-      });
-    return this.#turn;
+      await this.#follow(versions, changes).catch(() => changes.release());
+      this.#following--;
+      for (const { database, version } of versions) database.unpin(version);
+      // The checkpoint keeps its disk space as long as it is open here.
+      this.#closeUnneeded();
+    });
   }
 
   /**
    * Puts a snapshot into databases, and returns them. `open` returns the database with a name, and creates it if necessary. If the
    * pages are in a checkpoint, they stay there until somebody needs them, and come into memory in the background.
    */
-  async restore(data: SnapshotData, open: (name: string) => Database): Promise<Set<Database>> {
+  async restore(
+    data: SnapshotData,
+    held: HeldCheckpoint | undefined,
+    open: (name: string) => Database,
+  ): Promise<Set<Database>> {
     const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
     this.#restores++;
-    const held = openPageFile && data.holdFile?.();
     if (openPageFile === undefined || held === undefined) {
-      const databases = await restoreSnapshot(data, open, clock);
+      held?.release();
+      const databases = await restoreDatabases(data.chunks(), open, clock);
       memory.closeCheckpoint();
       this.#letWritersGoOn(store.changedPages);
       return databases;
@@ -157,15 +159,15 @@ export class PageFiling {
       throw error;
     }
     memory.closeCheckpoint();
-    const filed = memory.openCheckpoint(file, () => held.release());
-    const databases = await this.#publish(held, filed, open);
-    void this.#readAhead(filed, databases);
+    const checkpoint = memory.openCheckpoint(file, () => held.release());
+    const databases = await this.#publish(held, checkpoint, open);
+    void this.#readAhead(checkpoint, databases);
     return databases;
   }
 
   async #publish(
-    held: HeldFile,
-    filed: CheckpointSource,
+    held: HeldCheckpoint,
+    checkpoint: CheckpointSource,
     open: (name: string) => Database,
   ): Promise<Set<Database>> {
     const databases = new Set<Database>();
@@ -174,25 +176,25 @@ export class PageFiling {
       databases.add(database);
       // Pages that were never written are not in the file.
       database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
-      const steps = publishCheckpointed(database, content, filed);
+      const steps = publishCheckpointed(database, content, checkpoint);
       while (steps.next().done !== true) await nextTurn(this.#deps.clock);
       database.commitOldest();
     }
     return databases;
   }
 
-  async #readAhead(filed: CheckpointSource, databases: ReadonlySet<Database>): Promise<void> {
+  async #readAhead(checkpoint: CheckpointSource, databases: ReadonlySet<Database>): Promise<void> {
     const { clock, store } = this.#deps;
     const { memory } = store;
     do {
       await new Promise<void>((resolve) => {
         clock.after(readAheadAfterMs, resolve);
       });
-    } while (!store.repeatedLog.isOver && memory.checkpoint === filed);
+    } while (!store.repeatedLog.isOver && memory.checkpoint === checkpoint);
     const hasCapacity = (): boolean => memory.residentPages < memory.mostFrames * readAheadShare;
-    await filed.readAhead(hasCapacity, () => nextTurn(clock));
+    await checkpoint.readAhead(hasCapacity, () => nextTurn(clock));
     for (const database of databases) {
-      if (database.closed || memory.checkpoint !== filed) return;
+      if (database.closed || memory.checkpoint !== checkpoint) return;
       const version = database.committed;
       database.pin(version);
       await this.#evictFree({ database, version });
@@ -201,35 +203,36 @@ export class PageFiling {
     this.#closeUnneeded();
   }
 
-  /** Closes the page file if all pages are in memory, and will be for a while. */
+  /** Closes the checkpoint if all pages are in memory, and will be for a while. */
   #closeUnneeded(): void {
     const { memory } = this.#deps.store;
-    const { checkpoint: filed, livePages, mostFrames } = memory;
-    if (filed === undefined || this.#following > 0 || memory.isReadElsewhere()) return;
-    if (livePages < mostFrames * fullShare.close && !filed.hasNonResident) memory.closeCheckpoint();
+    const { checkpoint, livePages, mostFrames } = memory;
+    if (checkpoint === undefined || this.#following > 0 || memory.isReadElsewhere()) return;
+    if (livePages < mostFrames * fullShare.close && !checkpoint.hasNonResident)
+      memory.closeCheckpoint();
   }
 
-  async #follow(versions: readonly VersionOf[], changes: FiledChanges): Promise<void> {
+  async #follow(versions: readonly VersionOf[], changes: NewPlaces): Promise<void> {
     const { clock, openPageFile, store } = this.#deps;
     const { memory } = store;
     const before = memory.checkpoint;
     if (before === undefined && openPageFile === undefined) return changes.release();
     const file = before === undefined ? await openPageFile?.(changes.path) : undefined;
-    const filed = file === undefined ? before : memory.openCheckpoint(file, changes.release);
-    if (filed === undefined) return;
-    await filed.listInSteps(() => nextTurn(clock));
-    if (memory.checkpoint !== filed) return changes.release();
+    const checkpoint = file === undefined ? before : memory.openCheckpoint(file, changes.release);
+    if (checkpoint === undefined) return;
+    await checkpoint.listInSteps(() => nextTurn(clock));
+    if (memory.checkpoint !== checkpoint) return changes.release();
     for (const { name, pages } of changes.databases) {
       const of = versions.find(({ database }) => database.name === name);
       for (let at = 0; at < pages.length && of !== undefined; at += 3) {
         if (at % (3 * pagesPerTurn) === 0) await nextTurn(clock);
         // A snapshot of the leader has replaced everything.
-        if (memory.checkpoint !== filed) return changes.release();
+        if (memory.checkpoint !== checkpoint) return changes.release();
         const slot = of.database.slotOf(pages[at] ?? 0, of.version);
-        if (slot !== 0) filed.add(slot, pages[at + 1] ?? 0, pages[at + 2] ?? 0);
+        if (slot !== 0) checkpoint.add(slot, pages[at + 1] ?? 0, pages[at + 2] ?? 0);
       }
     }
-    if (before !== undefined) filed.follow(changes.replaced, changes.release);
+    if (before !== undefined) checkpoint.follow(changes.replaced, changes.release);
     await this.#evictSurplus();
     this.#freed.isDue = false;
     for (const version of versions) await this.#evictFree(version);

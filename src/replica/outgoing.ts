@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts';
-import { type Allocate, encodeFrames, pageBytes } from '../protocol/commands.ts';
 import type { UnencodedPart } from '../pages/unencoded-part.ts';
+import { type Allocate, encodeFrames, pageBytes } from '../protocol/commands.ts';
 import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { largestEntryPages } from '../vfs/page-store.ts';
 import type { Replica } from './replica.ts';

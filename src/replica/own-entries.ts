@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { counted } from '../base/trace.ts';
-import { addTime } from '../protocol/commands.ts';
 import type { UnencodedPart } from '../pages/unencoded-part.ts';
+import { addTime } from '../protocol/commands.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Ticket } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';

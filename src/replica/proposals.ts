@@ -1,7 +1,7 @@
 import { assert } from '../base/assert.ts';
 import { SharedArena } from '../base/shared-arena.ts';
-import type { Allocate } from '../protocol/commands.ts';
 import type { UnencodedPart } from '../pages/unencoded-part.ts';
+import type { Allocate } from '../protocol/commands.ts';
 import type { Ticket } from '../raft/events.ts';
 import { GroupCommit, type GroupCommitDependencies, type NextEntry } from './group-commit.ts';
 import type { Outgoing } from './outgoing.ts';

@@ -1,10 +1,10 @@
 import { WireError } from '../base/errors.ts';
 import type { Index } from '../base/ids.ts';
 import { counted, type TraceLine } from '../base/trace.ts';
+import { decodePartHead, type PagesInLog } from '../pages/part-in-log.ts';
 import { type CommandOf, decodeCommand } from '../protocol/commands.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
-import { decodePartHead, type PagesInLog } from '../pages/part-in-log.ts';
 import { describePlace } from '../raft/describe.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';
@@ -47,7 +47,7 @@ export class RemoteEntries {
   }
 
   /** @throws WireError when the entry cannot be applied */
-  take({ entry, pages: inLog }: Applied): void {
+  take({ entry, rest: inLog }: Applied): void {
     if (inLog !== undefined) {
       this.#leave(entry, inLog);
       return;

@@ -1,16 +1,17 @@
 import { SerialQueue } from '../base/serial-queue.ts';
+import type { HeldCheckpoint } from '../pages/checkpoint-port.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied } from '../raft/events.ts';
 import type { Snapshot } from '../raft/types.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Catalog } from './catalog.ts';
+import type { Checkpointing } from './checkpointing.ts';
 import type { Leadership } from './leadership.ts';
-import type { PageFiling } from './checkpointing.ts';
 
 /** The dependencies of `Restorer`. */
 export interface RestorerDependencies {
   readonly catalog: Catalog;
-  readonly filing: Pick<PageFiling, 'restore'>;
+  readonly checkpointing: Pick<Checkpointing, 'restore'>;
   readonly leadership: Pick<Leadership, 'latest' | 'restoreBegins' | 'restoreEnds'>;
   /** Applies entries that have waited. */
   readonly apply: (entries: readonly Applied[]) => void;
@@ -37,14 +38,14 @@ export class Restorer {
     return this.#held !== undefined;
   }
 
-  async restore(snapshot: Snapshot): Promise<void> {
+  async restore(snapshot: Snapshot, checkpoint: HeldCheckpoint | undefined): Promise<void> {
     const { apply, leadership } = this.#deps;
     // Drop the entries that wait for an older snapshot: this snapshot includes them.
     const held: (readonly Applied[])[] = [];
     this.#held = held;
     leadership.restoreBegins();
     try {
-      await this.#restores.run(() => this.#restoreNow(snapshot, held));
+      await this.#restores.run(() => this.#restoreNow(snapshot, checkpoint, held));
     } finally {
       if (this.#held === held) {
         this.#held = undefined;
@@ -56,12 +57,17 @@ export class Restorer {
   }
 
   /** Restores a snapshot, unless a newer one has arrived: then `#held` is another list than `held`. */
-  async #restoreNow({ data, meta }: Snapshot, held: readonly unknown[]): Promise<void> {
-    if (this.#held !== held) return;
-    const { catalog, filing, leadership, onBadSnapshot, onRestored } = this.#deps;
+  async #restoreNow(
+    { data, meta }: Snapshot,
+    checkpoint: HeldCheckpoint | undefined,
+    held: readonly unknown[],
+  ): Promise<void> {
+    if (this.#held !== held) return checkpoint?.release();
+    const { catalog, checkpointing, leadership, onBadSnapshot, onRestored } = this.#deps;
     catalog.dropParts();
     try {
-      const restored = await filing.restore(data, (name) => catalog.obtain(name, true).database);
+      const open = (name: string): Database => catalog.obtain(name, true).database;
+      const restored = await checkpointing.restore(data, checkpoint, open);
       catalog.replaceBy(restored, meta.index);
       onRestored(meta, restored);
     } catch (error) {

@@ -3,10 +3,7 @@ import { WireError } from '../base/errors.ts';
 import { nextTurn } from '../base/next-turn.ts';
 import { ByteStream } from '../protocol/byte-stream.ts';
 import { type Page, pageBytes } from '../protocol/commands.ts';
-import { decodeChangedPages } from '../protocol/page-changes.ts';
 import { readHead, readHeadOfDatabase } from '../protocol/snapshot-content.ts';
-import type { SnapshotData } from '../raft/types.ts';
-import { deletedDatabasePage } from '../vfs/page-one.ts';
 
 /** Pages applied between two turns of the event loop: well under a millisecond. */
 const pagesPerSlice = 64;
@@ -14,22 +11,6 @@ const pagesPerSlice = 64;
 /** A database that takes the pages of a snapshot: see `Database.applyRemote`. */
 export interface RestoredDatabase {
   applyRemote(pages: readonly Page[]): void;
-}
-
-/**
- * Reads a snapshot into databases, and returns them. `open` returns the database with a name, and creates it if necessary. When
- * this function rejects, some databases are only partly overwritten.
- *
- * @throws WireError when the bytes are not the content of a snapshot
- */
-export async function restoreSnapshot<Database extends RestoredDatabase>(
-  data: SnapshotData,
-  open: (name: string) => Database,
-  clock: Clock,
-): Promise<Set<Database>> {
-  return data.changesSince === undefined
-    ? restoreDatabases(data.chunks(), open, clock)
-    : restoreFromList(data.changesSince(undefined), open, clock);
 }
 
 /**
@@ -62,29 +43,6 @@ export async function restoreDatabases<Database extends RestoredDatabase>(
   } finally {
     await stream.close();
   }
-}
-
-/** Reads a list of all databases (protocol/page-changes.ts). This is quicker. */
-async function restoreFromList<Database extends RestoredDatabase>(
-  parts: AsyncIterable<Uint8Array>,
-  open: (name: string) => Database,
-  clock: Clock,
-): Promise<Set<Database>> {
-  const databases = new Set<Database>();
-  for await (const part of parts) {
-    const { name, isNew, pages } = decodeChangedPages(part);
-    if (!isNew) throw new WireError('a list with only a part of a database');
-    const database = open(name);
-    // Pages that were never written are not in the list.
-    if (!databases.has(database))
-      database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
-    databases.add(database);
-    for (let from = 0; from < pages.length; from += pagesPerSlice) {
-      database.applyRemote(pages.slice(from, from + pagesPerSlice));
-      await nextTurn(clock);
-    }
-  }
-  return databases;
 }
 
 async function restoreImage(

@@ -1,15 +1,15 @@
 import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import { nextTurn } from '../base/next-turn.ts';
+import { StateSnapshot } from '../pages/checkpoint-port.ts';
+import type { PageSlice } from '../pages/page-slice.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { type ChangedDatabase, headOfChanges } from '../protocol/page-changes.ts';
-import { bytesOfPart, type SharedPart } from '../pages/page-slice.ts';
-import { headOf, headOfDatabase, snapshotBytes } from '../protocol/snapshot-content.ts';
-import type { EntryName, SnapshotData } from '../raft/types.ts';
+import { snapshotBytes } from '../protocol/snapshot-content.ts';
+import type { SnapshotData } from '../raft/types.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Image } from '../vfs/versions/image.ts';
-import type { PageFiling, VersionOf } from './checkpointing.ts';
-import { SnapshotMarks, type Versions } from './snapshot-marks.ts';
+import type { Checkpointing, VersionOf } from './checkpointing.ts';
+import { SnapshotMarks } from './snapshot-marks.ts';
 
 /** Pages copied between two turns of the event loop: about a tenth of a millisecond. */
 const pagesPerSlice = 16;
@@ -28,7 +28,7 @@ export interface SnapshotExtras {
   /** Knows the earlier snapshots. */
   readonly marks?: SnapshotMarks;
   /** Wants to know where the pages are when they are in a checkpoint. */
-  readonly filing?: PageFiling | undefined;
+  readonly checkpointing?: Checkpointing | undefined;
   /** No byte of the snapshot can be read before this resolves: see `CommitSubscriber.beforeSnapshot`. */
   readonly ready?: Promise<unknown>;
 }
@@ -40,40 +40,42 @@ export interface SnapshotExtras {
 export function snapshotOf(
   databases: readonly Database[],
   clock: Clock,
-  { filing, marks = new SnapshotMarks(), ready }: SnapshotExtras = {},
-): SnapshotData {
+  { checkpointing, marks = new SnapshotMarks(), ready }: SnapshotExtras = {},
+): StateSnapshot {
   const pinned = databases.map((database): Pinned => {
     const image = database.pinCommitted();
     const { committed: version, name } = database;
     return { database, version, name, image, pageCount: image.pageCount };
   });
-  const ended = filing?.snapshotBegins();
+  const ended = checkpointing?.snapshotBegins();
   let released = false;
-  const turn = async (): Promise<void> => {
-    await nextTurn(clock);
-    assert(!released, 'a snapshot is read before it is released');
-  };
-  async function* whenReady(parts: Parts): Parts {
-    await ready;
-    assert(!released, 'a snapshot is read before it is released');
-    yield* parts;
-  }
-  const content = () => whenReady(contentOf(pinned, turn));
-  const changesSince = (earlier: EntryName | undefined) =>
-    whenReady(changesIn(pinned, marks.versionsAt(earlier), turn));
-  return {
+  const check = (): void => assert(!released, 'a snapshot is read before it is released');
+  return new StateSnapshot({
     sizeBytes: snapshotBytes(pinned),
-    chunks: () => copiesOf(content()),
-    changesSince: (earlier) => copiesOf(changesSince(earlier)),
-    sharedParts: (changes) => (changes === undefined ? content() : changesSince(changes.since)),
-    ...filing?.forSnapshot(pinned),
+    databaseCount: pinned.length,
+    async *changesSince(earlier) {
+      await ready;
+      check();
+      const versions = marks.versionsAt(earlier);
+      for (const one of pinned) {
+        for await (const slice of slicesOf(one, versions?.get(one.database))) {
+          yield slice;
+          await nextTurn(clock);
+          check();
+        }
+      }
+    },
+    ...(checkpointing?.forSnapshot(pinned) ?? {
+      wantsPlaces: undefined,
+      placed: ({ release }) => release(),
+    }),
     release() {
       if (released) return;
       released = true;
       for (const { image } of pinned) image.release();
       ended?.();
     },
-  };
+  });
 }
 
 /** Stands for a snapshot that cannot be taken, because entries are missing in the databases. */
@@ -96,83 +98,36 @@ export function sliceOf(image: Image, first: number, used?: Buffer): Buffer {
   return slice;
 }
 
-type Parts = AsyncGenerator<Uint8Array | SharedPart>;
-
-/** Lets others use the thread. */
-type Turn = () => Promise<void>;
-
-/** The whole content. */
-async function* contentOf(pinned: readonly Pinned[], turn: Turn): Parts {
-  yield headOf(pinned.length);
-  for (const database of pinned) {
-    const { image, pageCount } = database;
-    yield headOfDatabase(database);
-    for (let first = 1; first <= pageCount; first += sharedPagesPerSlice) {
-      const length = Math.min(sharedPagesPerSlice, pageCount - first + 1);
-      const numbers = Array.from({ length }, (_, i) => first + i);
-      yield* pagesOf(image, { numbers, areChanged: false, headOf: () => nothing }, turn);
+/** The pages that have changed after the version `since`, or all. */
+async function* slicesOf(
+  { image, name, pageCount }: Pinned,
+  since: number | undefined,
+): AsyncGenerator<PageSlice> {
+  const isNew = since === undefined;
+  for (const all of groupsOf(isNew ? upTo(pageCount) : image.changedSince(since))) {
+    const runs = image.runsOf(all, !isNew);
+    if (runs !== undefined) yield { name, pageCount, isNew, numbers: all, pages: runs };
+    for (let from = 0; runs === undefined && from < all.length; from += pagesPerSlice) {
+      const numbers = all.slice(from, from + pagesPerSlice);
+      const pages = Buffer.allocUnsafeSlow(numbers.length * pageBytes);
+      await image.copyPages(numbers, pages, 0);
+      yield { name, pageCount, isNew, numbers, pages };
     }
   }
 }
 
-const nothing = Buffer.alloc(0);
-/** Versions count from 0. */
-const beforeAll = -1;
-
-/** What has changed, in the format of protocol/page-changes.ts. */
-async function* changesIn(
-  pinned: readonly Pinned[],
-  versions: Versions | undefined,
-  turn: Turn,
-): Parts {
-  for (const { database, image, name, pageCount } of pinned) {
-    const since = versions?.get(database);
-    const changed: ChangedDatabase = { name, pageCount, isNew: since === undefined };
-    const slice = (numbers: readonly number[]): Slice => ({
-      numbers,
-      areChanged: since !== undefined,
-      headOf: (some) => headOfChanges(changed, some),
-    });
-    let numbers: number[] = [];
-    for (const number of image.changedSince(since ?? beforeAll)) {
-      numbers.push(number);
-      if (numbers.length < sharedPagesPerSlice) continue;
-      yield* pagesOf(image, slice(numbers), turn);
-      numbers = [];
-    }
-    // Also without a page: the database still exists.
-    yield* pagesOf(image, slice(numbers), turn);
-  }
+function* upTo(pageCount: number): Generator<number> {
+  for (let page = 1; page <= pageCount; page++) yield page;
 }
 
-/** Pages that are read together. */
-interface Slice {
-  readonly numbers: readonly number[];
-  /** See `Image.runsOf`. */
-  readonly areChanged: boolean;
-  /** The bytes before the contents of these pages. */
-  readonly headOf: (numbers: readonly number[]) => Uint8Array;
-}
-
-async function* pagesOf(image: Image, { numbers, areChanged, headOf }: Slice, turn: Turn): Parts {
-  const runs = image.runsOf(numbers, areChanged);
-  if (runs !== undefined) {
-    yield { head: headOf(numbers), runs };
-    await turn();
-    return;
+function* groupsOf(pages: Iterable<number>): Generator<number[]> {
+  let group: number[] = [];
+  for (const page of pages) {
+    group.push(page);
+    if (group.length < sharedPagesPerSlice) continue;
+    yield group;
+    group = [];
   }
-  for (let from = 0; from < numbers.length; from += pagesPerSlice) {
-    const some = numbers.slice(from, from + pagesPerSlice);
-    const head = headOf(some);
-    const bytes = Buffer.allocUnsafeSlow(head.length + some.length * pageBytes);
-    bytes.set(head);
-    const copied = image.copyPages(some, bytes, head.length);
-    if (copied !== undefined) await copied;
-    yield bytes;
-    await turn();
-  }
-}
-
-async function* copiesOf(parts: Parts): AsyncGenerator<Uint8Array> {
-  for await (const part of parts) yield bytesOfPart(part);
+  // Also without a page: the database still exists.
+  yield group;
 }

@@ -1,9 +1,9 @@
 import type { TraceLine } from '../base/trace.ts';
+import type { CheckpointingDependencies } from './checkpointing.ts';
 import type { CommitDelayLimits } from './group-commit.ts';
-import type { FilingDependencies } from './checkpointing.ts';
 import type { SpeculationLimits } from './replica.ts';
 
-export interface StateMachineDependencies extends FilingDependencies {
+export interface StateMachineDependencies extends CheckpointingDependencies {
   readonly limits: StateMachineLimits;
   /**
    * Called when a committed entry or a snapshot cannot be applied. The state machine applies no more entries, and the server

@@ -1,18 +1,18 @@
 import { assert } from '../base/assert.ts';
 import type { Index, Term } from '../base/ids.ts';
+import type { CheckpointedMachine, HeldCheckpoint } from '../pages/checkpoint-port.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied, Transition } from '../raft/events.ts';
-import type { StateMachine } from '../raft/ports.ts';
 import type { Snapshot, SnapshotData } from '../raft/types.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { Applier } from './applier.ts';
 import { Catalog } from './catalog.ts';
+import { Checkpointing } from './checkpointing.ts';
 import { CommitStream, type Commits } from './commit-stream.ts';
 import { DatabaseSettings } from './database-settings.ts';
 import { DeletedData } from './deleted-data.ts';
 import { freeInLaterTurns } from './free-in-later-turns.ts';
 import { Leadership, type LeadershipListener } from './leadership.ts';
-import { PageFiling } from './checkpointing.ts';
 import type { Proposer } from './proposer.ts';
 import type { Replica } from './replica.ts';
 import { Restorer } from './restorer.ts';
@@ -24,7 +24,7 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
  * The replicated databases of this server, as Raft and the gateway see them. `Catalog` has the databases, `Applier` applies the committed
  * entries, `Restorer` the snapshots, and `Leadership` knows who may execute SQL.
  */
-export class SqlStateMachine implements StateMachine {
+export class SqlStateMachine implements CheckpointedMachine {
   readonly settings: DatabaseSettings = new DatabaseSettings(this);
   readonly #deps: StateMachineDependencies;
   readonly #commits = new CommitStream();
@@ -33,7 +33,7 @@ export class SqlStateMachine implements StateMachine {
   readonly #leadership: Leadership;
   readonly #applier: Applier;
   readonly #restorer: Restorer;
-  readonly #filing: PageFiling;
+  readonly #checkpointing: Checkpointing;
   readonly #deleted: DeletedData;
 
   constructor(deps: StateMachineDependencies) {
@@ -53,12 +53,12 @@ export class SqlStateMachine implements StateMachine {
     this.#leadership = leadership;
     this.#applier = new Applier({ ...deps, catalog, commits, leadership, onBadEntry: stop });
     this.#deleted = new DeletedData(deps);
-    this.#filing = new PageFiling(deps, this.#deleted.freed, () => {
+    this.#checkpointing = new Checkpointing(deps, this.#deleted.freed, () => {
       for (const replica of catalog.replicas.values()) replica.wakeCommitted();
     });
     this.#restorer = new Restorer({
       catalog,
-      filing: this.#filing,
+      checkpointing: this.#checkpointing,
       leadership,
       apply: (entries) => this.apply(entries),
       onRestored: (entry, databases) => {
@@ -187,7 +187,7 @@ export class SqlStateMachine implements StateMachine {
     const touched = this.#applier.apply(entries);
     const { proposals } = this.#applier.own;
     proposals.goOn();
-    this.#filing.watch();
+    this.#checkpointing.watch();
     if (!proposals.pending) this.#deleted.look(touched);
   }
 
@@ -209,14 +209,14 @@ export class SqlStateMachine implements StateMachine {
     const ready = this.#commits.beforeSnapshot(this.appliedIndex);
     return snapshotOf(databases, this.#deps.clock, {
       marks: this.#marks,
-      filing: this.#filing,
+      checkpointing: this.#checkpointing,
       ready,
     });
   }
 
-  async restore(snapshot: Snapshot): Promise<void> {
+  async restore(snapshot: Snapshot, checkpoint?: HeldCheckpoint): Promise<void> {
     assert(this.leadingTerm === undefined, 'a leader needs no snapshot');
-    await this.#restorer.restore(snapshot);
+    await this.#restorer.restore(snapshot, checkpoint);
   }
 
   /** Applies no more entries, and serves no databases. */

@@ -1,7 +1,9 @@
 import type { Index } from '../base/ids.ts';
+import type { CheckpointStore, HeldCheckpoint } from '../pages/checkpoint-port.ts';
 import type { Persist } from '../raft/events.ts';
 import type { ArrivingContent, Loaded, OwnSnapshot, RaftStore } from '../raft/ports.ts';
 import type { Entry, Snapshot, SnapshotData, SnapshotMeta, Vote } from '../raft/types.ts';
+import { CheckpointData } from './checkpoint/checkpoint-data.ts';
 import { CheckpointKeeper } from './checkpoint/checkpoint-keeper.ts';
 import { CheckpointPace } from './checkpoint/checkpoint-pace.ts';
 import { type Metadata, noMetadata, storeMetadata } from './directory/metadata.ts';
@@ -13,6 +15,7 @@ import { type OpenedSegment, Segments } from './log/segments.ts';
 import { WriteQueue } from './log/write-queue.ts';
 import { recover } from './recovery/recover.ts';
 import type { Damage, Repaired, StoredPage } from './scrub/damage.ts';
+import { StoredSnapshot } from './snapshot/snapshot-files.ts';
 import { SnapshotKeeper } from './snapshot/snapshot-keeper.ts';
 import type { DiskRaftStoreOptions } from './store-options.ts';
 
@@ -26,9 +29,9 @@ const defaults = { segmentBytes: 8 * 1024 * 1024, spareSegments: 2 };
  * The first failure of the disk is final: the store refuses every later call with the same error, and the process must
  * stop. A full device is not a failure: writes wait until there is space again.
  */
-export class DiskRaftStore implements RaftStore {
+export class DiskRaftStore implements RaftStore, CheckpointStore {
   readonly space: Space;
-  readonly checkpointPace: CheckpointPace;
+  readonly #pace: CheckpointPace;
   readonly #options: DiskRaftStoreOptions;
   readonly #watch: StallWatch;
   readonly #checkpoint: CheckpointKeeper;
@@ -42,7 +45,11 @@ export class DiskRaftStore implements RaftStore {
   constructor(options: DiskRaftStoreOptions) {
     this.#options = options;
     this.space = new Space(options.clock, options.logger);
-    this.checkpointPace = new CheckpointPace(options.clock, options.earlyCheckpoints);
+    this.#pace = new CheckpointPace(
+      options.clock,
+      options.earlyCheckpoints,
+      options.onCheckpointDue,
+    );
     this.#entries = new EntryReader(options.disk.crc);
     this.#checkpoint = new CheckpointKeeper(options);
     this.#snapshots = new SnapshotKeeper({
@@ -51,7 +58,7 @@ export class DiskRaftStore implements RaftStore {
       queue: this.#queue,
       log: () => this.#log(),
       checkpoint: this.#checkpoint,
-      checkpointPace: this.checkpointPace,
+      checkpointPace: this.#pace,
     });
     this.space.onChange(() => {
       if (this.space.lacking) this.#snapshots.freeSpace();
@@ -68,7 +75,7 @@ export class DiskRaftStore implements RaftStore {
     if (found.fromCheckpoint) {
       const { index = 0 } = found.snapshot ?? {};
       const behind = entries.filter((entry) => entry.index > index);
-      this.checkpointPace.startsWith(this.#checkpoint.sizeBytes, behind);
+      this.#pace.startsWith(this.#checkpoint.sizeBytes, behind);
       this.#options.logger.info({ index }, 'the databases come from the checkpoint');
     }
     this.#metadata = found.metadata ?? noMetadata;
@@ -110,6 +117,11 @@ export class DiskRaftStore implements RaftStore {
 
   receiveSnapshot(meta: SnapshotMeta, content: ArrivingContent): Promise<Snapshot> {
     return this.#snapshots.receive(meta, content);
+  }
+
+  holdCheckpoint(data: SnapshotData): HeldCheckpoint | undefined {
+    const own = data instanceof StoredSnapshot ? data.checkpoint?.data : data;
+    return own instanceof CheckpointData ? own.hold() : undefined;
   }
 
   /** See `SnapshotKeeper.repair`. */

@@ -33,6 +33,8 @@ export interface DiskRaftStoreOptions {
   readonly checkpointFromBytes?: number | undefined;
   /** Undefined: the store never asks for a checkpoint. */
   readonly earlyCheckpoints?: EarlyCheckpoints | undefined;
+  /** Called when such a checkpoint is due. */
+  readonly onCheckpointDue?: (() => void) | undefined;
   /** Databases of this size or more may not fit into the memory: they are restored from a checkpoint, and not from a snapshot. */
   readonly nonResidentFromBytes?: number | undefined;
 }

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { encodeConfiguration } from '../../src/protocol/configuration.ts';
-import { released } from '../../src/raft/released-entry.ts';
 import type { EntriesWanted, Event } from '../../src/raft/events.ts';
 import { Raft, raftOptions } from '../../src/raft/raft.ts';
+import { released } from '../../src/raft/released-entry.ts';
 import type { Entry, Index, Instant, ServerId, Term } from '../../src/raft/types.ts';
 
 t.test('a server that starts with a long log takes no snapshot before it has applied it', (t) => {
@@ -60,7 +60,11 @@ t.test('entries that are only on the disk are applied when they are read', (t) =
     ...rest,
   });
   const command = { type: 'command' as const, data: Buffer.alloc(64) };
-  const older = [whole(1, change), released(whole(2, command)), released(whole(3, command))];
+  const older = [
+    whole(1, change),
+    released(whole(2, command), false),
+    released(whole(3, command), false),
+  ];
   const now = 0 as Instant;
   const vote = { term, votedFor: undefined };
   const start = { now, vote, snapshot: undefined, entries: [whole(4, command)], older };

@@ -1,17 +1,17 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
+import { sqlStateFormat } from '../../src/pages/sql-state-format.ts';
 import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import type { Entry } from '../../src/raft/types.ts';
-import { UnfinishedTransactions } from '../../src/pages/sql-state-format.ts';
 
 const pages = [{ number: 1, content: Buffer.alloc(pageBytes, 1) }];
 
 function setUp() {
-  const unfinished = new UnfinishedTransactions();
+  const unfinished = sqlStateFormat.createGate();
   let index = 0;
   const apply = (data: Buffer, term = 1, type: Entry['type'] = 'command'): boolean => {
     unfinished.applied({ index: ++index as Index, term: term as Term, type, data });
-    return unfinished.any;
+    return !unfinished.isOpen;
   };
   const part = (name: string, number: number, last = false) =>
     encodePart({ name, number, last }, pages);
@@ -39,8 +39,8 @@ t.test('the first entry of another term ends all transactions', (t) => {
 t.test('a snapshot of the leader has only whole transactions', (t) => {
   const { apply, part, unfinished } = setUp();
   t.ok(apply(part('a', 0)));
-  unfinished.clear();
-  t.notOk(unfinished.any);
+  unfinished.restored();
+  t.ok(unfinished.isOpen);
   t.end();
 });
 

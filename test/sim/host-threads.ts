@@ -1,15 +1,10 @@
 import type { Random } from '../../src/base/random.ts';
 import type { RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
 import { type DrivenByRaft, MachineEnd } from '../../src/cluster/raft-thread/machine-end.ts';
-import {
-  awaitingSnapshots,
-  NodeEnd,
-  type RemoteNodeDependencies,
-} from '../../src/cluster/raft-thread/node-end.ts';
+import { NodeEnd, type RemoteNodeDependencies } from '../../src/cluster/raft-thread/node-end.ts';
 import { services } from '../../src/cluster/raft-thread/services.ts';
 import { SharedLease } from '../../src/cluster/raft-thread/shared-lease.ts';
 import { ThreadRequests } from '../../src/cluster/raft-thread/thread-requests.ts';
-import type { RaftStore } from '../../src/raft/ports.ts';
 import { Channel } from '../../src/threads/channel.ts';
 import type { HostClock } from './host-clock.ts';
 import type { RaftProcess } from './network.ts';
@@ -36,9 +31,7 @@ export interface ThreadsDependencies {
   readonly port: PortOptions;
   /** Makes what Raft drives on the main thread, and what sends requests to Raft. */
   readonly createMachine: (requests: RaftRequests) => DrivenByRaft;
-  readonly createRaft: (
-    deps: RemoteNodeDependencies & { readonly awaiting: (store: RaftStore) => RaftStore },
-  ) => RaftProcess;
+  readonly createRaft: (deps: RemoteNodeDependencies) => RaftProcess;
 }
 
 /** Connects Raft with the main thread as the server does. Only the port between the two threads is simulated. */
@@ -53,7 +46,7 @@ export function connectThreads(deps: ThreadsDependencies): Threads {
   const nodeEnd = new NodeEnd({
     channel: raft,
     lease,
-    createNode: (node) => createRaft({ ...node, awaiting: awaitingSnapshots }),
+    createNode: createRaft,
   });
   raft.serve(services.node, nodeEnd);
   return {

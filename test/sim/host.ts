@@ -2,6 +2,8 @@ import { assert } from '../../src/base/assert.ts';
 import { nullLogger } from '../../src/base/logger.ts';
 import type { Random } from '../../src/base/random.ts';
 import { RaftConsensus, type RaftRequests } from '../../src/cluster/consensus/raft-consensus.ts';
+import type { CheckpointedMachine } from '../../src/pages/checkpoint-port.ts';
+import { sqlStateFormat } from '../../src/pages/sql-state-format.ts';
 import type { Settlement, Ticket, Transition } from '../../src/raft/events.ts';
 import type { RaftOptions } from '../../src/raft/options.ts';
 import type { RaftStore, StateMachine } from '../../src/raft/ports.ts';
@@ -214,7 +216,7 @@ export class Host<S extends Service = Service> {
         createRaft({
           ...deps,
           machine: this.#observedByRaft(deps.machine),
-          store: deps.awaiting(store),
+          store: store,
         }),
     });
     assert(made.consensus !== undefined, 'the threads have a machine');
@@ -228,7 +230,7 @@ export class Host<S extends Service = Service> {
     return consensus;
   }
 
-  #observedOnMain(machine: StateMachine): StateMachine {
+  #observedOnMain(machine: CheckpointedMachine): CheckpointedMachine {
     return observedOnMain(machine, this.#watch, this.mainClock, this.#deps.restoreMs);
   }
 
@@ -242,6 +244,7 @@ export class Host<S extends Service = Service> {
     const { clock, options, random, around } = this.#deps;
     return {
       options,
+      format: sqlStateFormat,
       clock,
       random,
       logger: nullLogger,

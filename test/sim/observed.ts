@@ -1,3 +1,4 @@
+import type { CheckpointedMachine } from '../../src/pages/checkpoint-port.ts';
 import { describeTransition } from '../../src/raft/describe.ts';
 import type { Transition } from '../../src/raft/events.ts';
 import type { RaftStore, StateMachine } from '../../src/raft/ports.ts';
@@ -92,11 +93,11 @@ export function observedByRaft(
  * own, so that the one before may be the last to be read.
  */
 export function observedOnMain(
-  machine: StateMachine,
+  machine: CheckpointedMachine,
   { id, around }: Watch,
   clock: HostClock,
   restoreMs: () => number,
-): StateMachine {
+): CheckpointedMachine {
   return {
     apply: (entries) => {
       around.checkers.acknowledged(entries);

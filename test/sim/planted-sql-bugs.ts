@@ -99,8 +99,8 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/replica/restorer.ts',
     patches: [
       {
-        find: 'this.#restored.then(() => this.#restoreNow(snapshot, held))',
-        replace: 'this.#restoreNow(snapshot, held)',
+        find: 'this.#restores.run(() => this.#restoreNow(snapshot, checkpoint, held))',
+        replace: 'this.#restoreNow(snapshot, checkpoint, held)',
       },
     ],
     why: 'two snapshots write to the same databases at once',
@@ -156,7 +156,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
   },
   'a snapshot is taken between two parts of a transaction': {
     file: 'src/raft/snapshots.ts',
-    patches: [{ find: 'taking || unfinished.any ||', replace: 'taking ||' }],
+    patches: [{ find: 'taking || !gate.isOpen ||', replace: 'taking ||' }],
     why: 'a server that restores it lacks the first parts',
     step: 10,
     within: 150,

@@ -1,11 +1,11 @@
 import type { ServerId, Term } from '../../src/base/ids.ts';
 import type { Consensus } from '../../src/gateway/ports/consensus.ts';
-import type { StateMachine } from '../../src/raft/ports.ts';
+import type { CheckpointedMachine } from '../../src/pages/checkpoint-port.ts';
 import type { Proposer } from '../../src/replica/proposer.ts';
 import type { Chain } from './chain.ts';
 
 /** What one process serves its clients: a state machine, and whatever stands before it. */
-export interface Service extends StateMachine {
+export interface Service extends CheckpointedMachine {
   /** Before anything else: the way to Raft. */
   attach(consensus: Consensus, proposer: Proposer): void;
   /** The newest entry applied. */

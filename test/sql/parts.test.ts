@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { Index, Term } from '../../src/base/ids.ts';
-import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import { encoded } from '../../src/pages/unencoded-part.ts';
+import { encodeFrames, encodePart, pageBytes } from '../../src/protocol/commands.ts';
 import type { Applied, Ticket, Transition } from '../../src/raft/events.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';

@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import t from 'tap';
+import { bytesOfSlice, type PageSlice } from '../../src/pages/page-slice.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
-import { bytesOfPart, type SharedPart } from '../../src/pages/page-slice.ts';
 import { restoreDatabases } from '../../src/replica/snapshot-reader.ts';
 import { snapshotOf } from '../../src/replica/snapshot-writer.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
@@ -168,18 +168,17 @@ t.test(
 t.test('another thread gets the same bytes, and no page is copied for it', async (t) => {
   const { databases, clock } = await restore(fixture('head.bin.gz'), 4096);
   const list = [...databases.values()];
-  const content = await contentOf(list, clock);
+  const content = Buffer.concat(list.map(imageOf));
   const snapshot = snapshotOf(list, clock);
-  const parts: (Uint8Array | SharedPart)[] = [];
+  const slices: PageSlice[] = [];
   const read = async () => {
-    for await (const part of snapshot.sharedParts?.(undefined) ?? []) parts.push(part);
+    for await (const slice of snapshot.state.changesSince(undefined)) slices.push(slice);
   };
   await drive(clock, read());
   // The other thread copies the pages later.
   databases.get('test')?.applyRemote([{ number: 2, content: Buffer.alloc(pageBytes, 7) }]);
-  t.ok(Buffer.concat(parts.map(bytesOfPart)).equals(content));
-  const copied = parts.filter((part) => part instanceof Uint8Array && part.length >= pageBytes);
-  t.same(copied, []);
+  t.ok(Buffer.concat(slices.map(bytesOfSlice)).equals(content));
+  t.notOk(slices.some(({ pages }) => pages instanceof Uint8Array));
   snapshot.release();
 });
 

@@ -11,9 +11,9 @@ const ofSize = (bytes: number): Entry[] => [entry(1, 1, bytes)];
 /** A pace, and the times at which it has asked for a checkpoint. */
 function watched() {
   const clock = new VirtualClock();
-  const pace = new CheckpointPace(clock, { logBytes: dueBytes, dataBytes: large });
   const asked: number[] = [];
-  pace.onDue = () => asked.push(clock.now());
+  const from = { logBytes: dueBytes, dataBytes: large };
+  const pace = new CheckpointPace(clock, from, () => asked.push(clock.now()));
   const pass = (ms: number): void => {
     const end = clock.now() + ms;
     clock.after(ms, () => {});

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { encodePart, type Page, pageBytes } from '../../src/protocol/commands.ts';
 import { decodePartHead, headBytesOf, mostPagesInLog } from '../../src/pages/part-in-log.ts';
+import { encodePart, type Page, pageBytes } from '../../src/protocol/commands.ts';
 import { Log } from '../../src/raft/log.ts';
 import type { Index } from '../../src/raft/types.ts';
 import { type LogAccess, LogFile } from '../../src/vfs/backing/log-file.ts';
@@ -92,9 +92,9 @@ t.test('pages are read from the log, in any order', async (t) => {
   const { disk, log } = await longLog(30);
   const pages = opened(disk);
   for (let index = 1; index <= 30; index++) {
-    const part = log.partOnDisk(index as Index);
+    const part = log.stubAt(index as Index);
     if (part === undefined) throw new Error(`entry ${index} has no part`);
-    t.equal(pages.add(part.pages, 5), mostPagesInLog * (index - 1));
+    t.equal(pages.add(part.rest, 5), mostPagesInLog * (index - 1));
   }
   const random = seededRandom(1);
   for (let i = 0; i < 200; i++) {
@@ -112,14 +112,14 @@ t.test('pages are read from the log, in any order', async (t) => {
 
 t.test('a damaged page is never read', async (t) => {
   const { disk, log } = await longLog(3);
-  const part = log.partOnDisk(2 as Index);
+  const part = log.stubAt(2 as Index);
   if (part === undefined) throw new Error('entry 2 has no part');
-  disk.damage(part.pages.segment.path, (bytes) => {
-    bytes[part.pages.pagesAt + 2 * pageBytes] = 99;
+  disk.damage(part.rest.segment.path, (bytes) => {
+    bytes[part.rest.restAt + 2 * pageBytes] = 99;
     return bytes;
   });
   const pages = opened(disk);
-  pages.add(part.pages, 5);
+  pages.add(part.rest, 5);
   const target = Buffer.alloc(pageBytes);
   t.throws(() => pages.read(target, 0), /is damaged/);
   await t.rejects(pages.readLater(target, 0), /is damaged/);
@@ -127,9 +127,9 @@ t.test('a damaged page is never read', async (t) => {
 
 t.test('when the end of the log was replaced, its files are not used', async (t) => {
   const { log } = await longLog(30);
-  t.ok(log.partOnDisk(3 as Index));
+  t.ok(log.stubAt(3 as Index));
   log.truncateFrom(20 as Index);
-  t.notOk(log.partOnDisk(3 as Index));
+  t.notOk(log.stubAt(3 as Index));
 });
 
 t.test('a database has pages in the log until they are replaced or dropped', async (t) => {
@@ -149,10 +149,10 @@ t.test('a database has pages in the log until they are replaced or dropped', asy
   const database = new Database(store, 'd');
   const apply = (count: number): void => {
     for (let index = 1; index <= count; index++) {
-      const part = log.partOnDisk(index as Index);
+      const part = log.stubAt(index as Index);
       if (part === undefined) throw new Error(`entry ${index} has no part`);
       const { numbers } = decodePartHead(part.entry.data);
-      database.applyPart({ numbers, pages: part.pages });
+      database.applyPart({ numbers, pages: part.rest });
     }
   };
   const before = store.livePages;

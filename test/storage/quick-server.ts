@@ -6,6 +6,7 @@ import { Log } from '../../src/raft/log.ts';
 import type { Entry, Index } from '../../src/raft/types.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import type { StateMachineDependencies } from '../../src/replica/state-machine-dependencies.ts';
+import { CheckpointData } from '../../src/storage/checkpoint/checkpoint-data.ts';
 import { openPageFile } from '../../src/storage/checkpoint/open-page-file.ts';
 import type { DiskRaftStore } from '../../src/storage/raft-store.ts';
 import type { PageFile } from '../../src/vfs/backing/checkpoint-source.ts';
@@ -112,9 +113,9 @@ export class Server {
     const { vote: found, snapshot: meta, entries, older } = await this.store.load();
     if (meta !== undefined) {
       const data = await this.store.openSnapshot(meta);
-      this.quick = data.changesSince !== undefined;
+      this.quick = data instanceof CheckpointData;
       try {
-        await this.machine.restore({ meta, data });
+        await this.machine.restore({ meta, data }, this.store.holdCheckpoint(data));
       } catch (error) {
         // As the driver of Raft does.
         if (!this.quick || this.disk.crashed) throw error;
@@ -135,11 +136,11 @@ export class Server {
   async #applyLog(log: Log): Promise<void> {
     while (this.index < log.lastIndex) {
       const index = (this.index + 1) as Index;
-      const part = log.partOnDisk(index);
+      const part = log.stubAt(index);
       if (part !== undefined) this.partsLeft++;
       const [read] = part || log.holds(index) ? [] : await this.store.readEntries(index, 1);
       const entry = part?.entry ?? read ?? log.entry(index);
-      this.machine.apply([{ entry, ticket: undefined, pages: part?.pages }]);
+      this.machine.apply([{ entry, ticket: undefined, rest: part?.rest }]);
       this.index = index;
     }
   }
@@ -163,7 +164,10 @@ export class Server {
     leader.apply(entries.map((one) => ({ entry: one, ticket: undefined })));
     const meta = metaAt(commands.length, 1);
     const snapshot = await this.store.receiveSnapshot(meta, leader.takeSnapshot().chunks());
-    await Promise.all([this.store.persist(persist({ snapshot })), this.machine.restore(snapshot)]);
+    await Promise.all([
+      this.store.persist(persist({ snapshot })),
+      this.machine.restore(snapshot, this.store.holdCheckpoint(snapshot.data)),
+    ]);
     this.index = meta.index;
   }
 

@@ -53,7 +53,7 @@ function setUp() {
     checksum,
     failed,
   });
-  logFile.add({ segment: { path: 'log' }, batchAt: 0, batchBytes: 2 * pageBytes, pagesAt: 0 }, 2);
+  logFile.add({ segment: { path: 'log' }, batchAt: 0, batchBytes: 2 * pageBytes, restAt: 0 }, 2);
   const checkpoint = pool.openCheckpoint(checkpointFile, () => {});
   const spill = pool.openSpill();
   const log = new TransactionSource(pool.sources, pool.sources.freeId() ?? 0, logFile);

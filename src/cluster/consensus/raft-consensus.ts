@@ -1,6 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
+import type { CheckpointedMachine, HeldCheckpoint } from '../../pages/checkpoint-port.ts';
 import type { Applied, Change, Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { StateMachine } from '../../raft/ports.ts';
 import type { EntryName, Snapshot, SnapshotData } from '../../raft/types.ts';
@@ -24,7 +25,7 @@ export interface RaftRequests extends Proposer {
 /** What a RaftConsensus is made of. */
 export interface RaftConsensusDependencies {
   readonly self: ServerId;
-  readonly machine: StateMachine;
+  readonly machine: CheckpointedMachine;
   readonly requests: RaftRequests;
   /** Called after the machine has heard of a transition. */
   readonly onTransition?: ((transition: Transition) => void) | undefined;
@@ -110,10 +111,10 @@ export class RaftConsensus implements Consensus, StateMachine {
     return this.#deps.machine.takeSnapshot();
   }
 
-  async restore(snapshot: Snapshot): Promise<void> {
+  async restore(snapshot: Snapshot, checkpoint?: HeldCheckpoint): Promise<void> {
     this.#restoring++;
     try {
-      await this.#deps.machine.restore(snapshot);
+      await this.#deps.machine.restore(snapshot, checkpoint);
     } finally {
       this.#restoring--;
     }

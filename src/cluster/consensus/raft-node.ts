@@ -5,6 +5,7 @@ import type { Instant, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
 import { noTrace, type Trace } from '../../base/trace.ts';
+import { sqlStateFormat } from '../../pages/sql-state-format.ts';
 import { Driver, type DriverDependencies } from '../../raft/driver.ts';
 import type { Persist, Sender, Transition } from '../../raft/events.ts';
 import type { RaftOptions } from '../../raft/options.ts';
@@ -124,6 +125,7 @@ export class RaftNode {
       onApplied,
       fatal,
       options: options.raft,
+      format: sqlStateFormat,
       store: this.#countedStore(),
       transport: tracedTransport(this.#peers, trace, clock),
       machineHasCapacity: () => this.#backlog.untilLow(),

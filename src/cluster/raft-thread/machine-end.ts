@@ -1,6 +1,5 @@
-import type { HeldFile } from '../../pages/checkpoint-port.ts';
+import type { CheckpointedMachine, HeldCheckpoint } from '../../pages/checkpoint-port.ts';
 import type { Settlement, Transition } from '../../raft/events.ts';
-import type { StateMachine } from '../../raft/ports.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { Channel } from '../../threads/channel.ts';
 import { borrowData, type LentData } from '../../threads/lent-data.ts';
@@ -13,7 +12,7 @@ import { type MachineService, type NodeService, services } from './services.ts';
 const reportWithinMs = 25;
 
 /** What Raft drives on the main thread. */
-export type DrivenByRaft = StateMachine & Pick<MachineService, 'settle'>;
+export type DrivenByRaft = CheckpointedMachine & Pick<MachineService, 'settle'>;
 
 /** Drives the state machine on the main thread, in the order in which Raft drives it on the Raft thread. */
 export class MachineEnd implements MachineService {
@@ -54,29 +53,21 @@ export class MachineEnd implements MachineService {
 
   /** Pins the present state. The Raft thread reads its bytes later. */
   takeSnapshot(): LentSnapshot {
-    return lendSnapshot(this.#channel, this.#machine.takeSnapshot(), true);
+    return lendSnapshot(this.#channel, this.#machine.takeSnapshot());
   }
 
   async restore(
     meta: SnapshotMeta,
     snapshot: LentSnapshot,
-    lentFile: LentData<HeldFile> | undefined,
+    checkpoint: LentData<HeldCheckpoint> | undefined,
   ): Promise<void> {
     const data = borrowSnapshot(this.#channel, snapshot);
-    const file = lentFile && borrowData(this.#channel, lentFile);
-    let isHeld = false;
-    const holdFile =
-      file &&
-      ((): HeldFile => {
-        isHeld = true;
-        return file;
-      });
+    const held = checkpoint && borrowData(this.#channel, checkpoint);
     this.#restoring++;
     try {
-      await this.#machine.restore({ meta, data: { ...data, holdFile } });
+      await this.#machine.restore({ meta, data }, held);
     } finally {
       data.release();
-      if (!isHeld) file?.release();
       if (--this.#restoring === 0) {
         this.#report(this.#heldBytes);
         this.#heldBytes = 0;

@@ -1,11 +1,11 @@
 import type { Term } from '../../base/ids.ts';
+import type { CheckpointStore } from '../../pages/checkpoint-port.ts';
 import type { Driver, DriverDependencies } from '../../raft/driver.ts';
 import type { Ticket } from '../../raft/events.ts';
-import type { RaftStore } from '../../raft/ports.ts';
 import type { Channel } from '../../threads/channel.ts';
 import type { RaftQuestion } from '../consensus/raft-consensus.ts';
 import { CommandPacking, type PackedCommand } from './packed-commands.ts';
-import { RemoteMachine, RemoteSnapshot } from './remote-machine.ts';
+import { RemoteMachine } from './remote-machine.ts';
 import { type NodeService, services } from './services.ts';
 import type { SharedLease } from './shared-lease.ts';
 
@@ -24,7 +24,9 @@ export type RemoteNodeDependencies = Pick<DriverDependencies, 'machine' | 'onSet
 export interface NodeEndDependencies<Node> {
   readonly channel: Channel;
   readonly lease: SharedLease;
-  /** Makes Raft with these parts. Its store must be wrapped by `awaitingSnapshots`. */
+  /** Absent: the machine reads each snapshot that it restores. */
+  readonly checkpoints?: CheckpointStore;
+  /** Makes Raft with these parts. */
   readonly createNode: (deps: RemoteNodeDependencies) => Node;
   /** Called with the shared memory of each command, which the log keeps alive. */
   readonly onShared?: (memory: SharedArrayBuffer) => void;
@@ -37,10 +39,10 @@ export class NodeEnd<Node extends RemoteNode> implements NodeService {
   readonly #packing = new CommandPacking();
   readonly #onShared: NodeEndDependencies<Node>['onShared'];
 
-  constructor({ channel, createNode, lease, onShared }: NodeEndDependencies<Node>) {
+  constructor({ channel, checkpoints, createNode, lease, onShared }: NodeEndDependencies<Node>) {
     const main = channel.remote(services.machine);
     this.#onShared = onShared;
-    this.#machine = new RemoteMachine(channel, (bytes) => this.node.handedOut(bytes));
+    this.#machine = new RemoteMachine(channel, (bytes) => this.node.handedOut(bytes), checkpoints);
     this.node = createNode({
       machine: this.#machine,
       onSettle: (settlement) => main.tell('settle', settlement),
@@ -65,21 +67,4 @@ export class NodeEnd<Node extends RemoteNode> implements NodeService {
   applied(bytes: number): void {
     this.node.applied(bytes);
   }
-}
-
-/** The store, which writes a snapshot of the machine as soon as the main thread has taken it. */
-export function awaitingSnapshots(store: RaftStore): RaftStore {
-  return {
-    ...(store.space === undefined ? {} : { space: store.space }),
-    load: (onSnapshot) => store.load(onSnapshot),
-    persist: (write) => store.persist(write),
-    writeSnapshot: async (snapshot) => {
-      if (snapshot.data instanceof RemoteSnapshot) await snapshot.data.ready;
-      return store.writeSnapshot(snapshot);
-    },
-    readEntries: (from, bytes) => store.readEntries(from, bytes),
-    openSnapshot: (meta) => store.openSnapshot(meta),
-    receiveSnapshot: (meta, chunks) => store.receiveSnapshot(meta, chunks),
-    close: () => store.close(),
-  };
 }

@@ -1,8 +1,8 @@
 import { assert } from '../../base/assert.ts';
 import type { Index, Term } from '../../base/ids.ts';
-import type { PagesInLog } from '../../pages/part-in-log.ts';
 import { entryTypeNumbers, entryTypeOf } from '../../protocol/peer-codec.ts';
 import type { Applied } from '../../raft/events.ts';
+import type { RestInLog } from '../../raft/released-entry.ts';
 import { Parcel } from '../../threads/parcel.ts';
 
 /** Consecutive committed entries on their way to another thread. Own proposals have no data: the main thread has it. */
@@ -13,7 +13,7 @@ export interface PackedEntries {
   /** Undefined: no entry has data. */
   readonly data: ArrayBuffer | undefined;
   /** See `Applied`. Undefined: all data is whole. */
-  readonly pages: readonly (PagesInLog | undefined)[] | undefined;
+  readonly rests: readonly (RestInLog | undefined)[] | undefined;
 }
 
 const fieldsOfEntry = 4;
@@ -34,14 +34,14 @@ export function packEntries(entries: readonly Applied[]): Parcel<PackedEntries> 
     sizeBytes += size;
   }
   const data = sizeBytes === 0 ? undefined : joined(buffers, sizeBytes);
-  const isWhole = entries.every(({ pages }) => pages === undefined);
-  const pages = isWhole ? undefined : entries.map((one) => one.pages);
-  return new Parcel({ firstIndex, fields, data, pages }, sizeBytes, data && [data]);
+  const isWhole = entries.every(({ rest }) => rest === undefined);
+  const rests = isWhole ? undefined : entries.map((one) => one.rest);
+  return new Parcel({ firstIndex, fields, data, rests }, sizeBytes, data && [data]);
 }
 
 /** The data of the entries are views of the packed data. */
 export function unpackEntries(packed: PackedEntries): Applied[] {
-  const { data: allData = noData, fields, firstIndex, pages } = packed;
+  const { data: allData = noData, fields, firstIndex, rests } = packed;
   const entries: Applied[] = [];
   let start = 0;
   for (let at = 0; at < fields.length; at += fieldsOfEntry) {
@@ -50,7 +50,7 @@ export function unpackEntries(packed: PackedEntries): Applied[] {
     assert(type !== undefined, 'entries keep their type between threads');
     const index = (firstIndex + entries.length) as Index;
     const entry = { index, term: term as Term, type, data: Buffer.from(allData, start, size) };
-    entries.push({ entry, ticket: ticket || undefined, pages: pages?.[entries.length] });
+    entries.push({ entry, ticket: ticket || undefined, rest: rests?.[entries.length] });
     start += size;
   }
   return entries;

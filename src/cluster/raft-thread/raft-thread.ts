@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
+import type { CheckpointedMachine } from '../../pages/checkpoint-port.ts';
 import type { Transition } from '../../raft/events.ts';
-import type { StateMachine } from '../../raft/ports.ts';
 import type { Proposer } from '../../replica/proposer.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Damage, Repaired } from '../../storage/scrub/damage.ts';
@@ -31,7 +31,7 @@ export type RaftThreadOptions = Omit<RaftThreadData, 'handover' | 'lease'>;
 
 /** What the Raft thread works for. */
 export interface RaftThreadDependencies {
-  readonly machine: StateMachine;
+  readonly machine: CheckpointedMachine;
   /** Called after the machine has heard of a transition. */
   readonly onTransition?: (transition: Transition) => void;
   readonly logger: Logger;

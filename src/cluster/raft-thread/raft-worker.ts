@@ -29,7 +29,7 @@ import type { PeerTls, PeerTlsEvents, PeerTlsOptions } from '../peers/peer-tls.t
 import { findPage } from '../scrub/lost-pages.ts';
 import { serveLog } from './log-feed.ts';
 import { MainThreadWatch } from './main-thread-watch.ts';
-import { awaitingSnapshots, NodeEnd } from './node-end.ts';
+import { NodeEnd } from './node-end.ts';
 import { PageAnswer } from './page-answer.ts';
 import { DescriptorReceiver } from './peer-handover.ts';
 import { borrowSocket, type RelayedSocket } from './peer-relay.ts';
@@ -81,7 +81,7 @@ class RaftWorker implements RaftThreadService {
         logger.warn({ audit: 'refused', client: address, reason }, 'refused a server'),
     });
     this.#tls = tls;
-    const store = openRaftStore(data.storage, nodeClock, logger);
+    const store = openRaftStore(data.storage, nodeClock, logger, () => this.wantSnapshot());
     this.#store = store;
     this.#self = data.node.self.id;
     const { directory } = data.storage;
@@ -92,6 +92,7 @@ class RaftWorker implements RaftThreadService {
     const end = new NodeEnd({
       channel,
       lease: new SharedLease(nodeClock, data.lease),
+      checkpoints: store,
       onShared: (memory) => sharedMemory.add(memory),
       createNode: (deps) =>
         new RaftNode(
@@ -99,7 +100,7 @@ class RaftWorker implements RaftThreadService {
           {
             ...deps,
             onApplied: (entry) => this.#applied(entry),
-            store: awaitingSnapshots(store),
+            store,
             clock: nodeClock,
             random: randomFromSystem(),
             logger,
@@ -110,7 +111,6 @@ class RaftWorker implements RaftThreadService {
         ),
     });
     this.#node = end.node;
-    store.checkpointPace.onDue = () => this.#node.driver.wantSnapshot();
     this.#descriptors = new DescriptorReceiver(data.handover, () => this.#main.tell('probed'));
     channel.serve(services.node, end);
     channel.serve(services.raftThread, this);

@@ -1,5 +1,5 @@
-import { assert } from '../../base/assert.ts';
 import type { Index } from '../../base/ids.ts';
+import type { CheckpointStore } from '../../pages/checkpoint-port.ts';
 import type { Applied, Transition } from '../../raft/events.ts';
 import type { StateMachine } from '../../raft/ports.ts';
 import type { Snapshot, SnapshotData } from '../../raft/types.ts';
@@ -26,13 +26,15 @@ export class RemoteMachine implements StateMachine {
   readonly #channel: Channel;
   readonly #main: Remote<MachineService>;
   readonly #handedOut: (bytes: number) => void;
+  readonly #checkpoints: CheckpointStore | undefined;
   /** Committed entries that are not on their way to the main thread yet. */
   #waiting: Applied[] = [];
   #waitingBytes = 0;
   #awaitedIndex = 0;
 
   /** @param handedOut called with the size of entries that were sent to the main thread */
-  constructor(channel: Channel, handedOut: (bytes: number) => void) {
+  constructor(channel: Channel, handedOut: (bytes: number) => void, checkpoints?: CheckpointStore) {
+    this.#checkpoints = checkpoints;
     this.#channel = channel;
     this.#main = channel.remote(services.machine);
     this.#handedOut = handedOut;
@@ -75,59 +77,15 @@ export class RemoteMachine implements StateMachine {
     this.#main.tell('transition', transition);
   }
 
-  /** Wait for `ready` of the result before you use its size and its chunks. */
-  takeSnapshot(): RemoteSnapshot {
-    const taken = this.#main.call('takeSnapshot');
-    return new RemoteSnapshot(taken.then((lent) => borrowSnapshot(this.#channel, lent)));
+  async takeSnapshot(): Promise<SnapshotData> {
+    return borrowSnapshot(this.#channel, await this.#main.call('takeSnapshot'));
   }
 
   restore({ meta, data }: Snapshot): Promise<void> {
-    const { changesSince, sizeBytes } = data;
     // The caller releases the data when this resolves.
-    const lent = { sizeBytes, chunks: () => data.chunks(), changesSince, release: () => {} };
-    const held = data.holdFile?.();
-    const file = held && lendData(this.#channel, held);
-    return this.#main.call('restore', meta, lendSnapshot(this.#channel, lent), file);
-  }
-}
-
-/** A snapshot that the machine on the main thread takes. */
-export class RemoteSnapshot implements SnapshotData {
-  readonly ready: Promise<void>;
-  #data: SnapshotData | undefined;
-
-  constructor(taken: Promise<SnapshotData>) {
-    this.ready = taken.then((data) => {
-      this.#data = data;
-    });
-  }
-
-  get sizeBytes(): number {
-    return this.#taken().sizeBytes;
-  }
-
-  chunks(): AsyncIterable<Uint8Array> {
-    return this.#taken().chunks();
-  }
-
-  get changesSince(): SnapshotData['changesSince'] {
-    return this.#taken().changesSince;
-  }
-
-  get places(): SnapshotData['places'] {
-    return this.#taken().places;
-  }
-
-  get filed(): SnapshotData['filed'] {
-    return this.#taken().filed;
-  }
-
-  release(): void {
-    void this.ready.then(() => this.#data?.release());
-  }
-
-  #taken(): SnapshotData {
-    assert(this.#data !== undefined, 'wait for `ready` first');
-    return this.#data;
+    const lent = { sizeBytes: data.sizeBytes, chunks: () => data.chunks(), release: () => {} };
+    const held = this.#checkpoints?.holdCheckpoint(data);
+    const checkpoint = held && lendData(this.#channel, held);
+    return this.#main.call('restore', meta, lendSnapshot(this.#channel, lent), checkpoint);
   }
 }

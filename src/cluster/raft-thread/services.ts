@@ -2,7 +2,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { TraceOptions } from '../../operations/observe/trace-writer.ts';
-import type { HeldFile } from '../../pages/checkpoint-port.ts';
+import type { HeldCheckpoint } from '../../pages/checkpoint-port.ts';
 import type { Settlement, Ticket, Transition } from '../../raft/events.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
 import type { LongTurn } from '../../runtime/process/turn-watch.ts';
@@ -48,18 +48,17 @@ export interface NodeService {
   applied(bytes: number): void;
 }
 
-/** The state machine on the main thread, for Raft. See `StateMachine`. */
+/** The state machine on the main thread, for Raft. See `CheckpointedMachine`. */
 export interface MachineService {
   apply(entries: PackedEntries): void;
   transition(transition: Transition): void;
   /** The outcome of a request: see `RaftRequests`. */
   settle(settlement: Settlement): void;
   takeSnapshot(): LentSnapshot;
-  /** @param file where the pages of the snapshot are. Undefined: they cannot be read one by one. */
   restore(
     meta: SnapshotMeta,
     snapshot: LentSnapshot,
-    file: LentData<HeldFile> | undefined,
+    checkpoint: LentData<HeldCheckpoint> | undefined,
   ): Promise<void>;
 }
 

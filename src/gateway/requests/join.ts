@@ -65,12 +65,12 @@ async function changeFor(
     }
     return { kind: 'move', id, address };
   }
-  const knowsParts = (here.formats ?? 0) >= knownFormats;
-  if (former === undefined) return { kind: 'add', id, address, knowsParts };
+  const knowsExtensions = (here.formats ?? 0) >= knownFormats;
+  if (former === undefined) return { kind: 'add', id, address, knowsExtensions };
   // The former owner of the address has lost its data, or it has moved and is about to say so.
   if (await cluster.isConnected(former.id)) {
     const owner = `server ${former.id} had it, and still runs elsewhere`;
     throw DqliteError.of('duplicateServerAddress', owner);
   }
-  return { kind: 'replace', id: former.id, by: id, knowsParts };
+  return { kind: 'replace', id: former.id, by: id, knowsExtensions };
 }

@@ -3,8 +3,9 @@ import { join, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
-import { partPlaceOf } from '../../protocol/commands.ts';
+import { isPart } from '../../pages/sql-state-format.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { CheckpointData } from '../../storage/checkpoint/checkpoint-data.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
 import { changesFolderName } from '../../storage/directory/file-names.ts';
@@ -44,9 +45,7 @@ async function replaceCheckpoint(directory: string): Promise<void> {
   const store = openRaftStore(options, nodeClock, nullLogger);
   try {
     const { entries, snapshot: meta } = await store.load();
-    const unreadable = entries.find(({ data, index, type }) => {
-      return type === 'command' && index > (meta?.index ?? 0) && partPlaceOf(data) !== undefined;
-    });
+    const unreadable = entries.find((entry) => entry.index > (meta?.index ?? 0) && isPart(entry));
     if (unreadable !== undefined) {
       throw new UsageError(
         `C dqlite cannot read entry ${unreadable.index} of the log, which has a part of a large transaction: add C servers as new members instead`,
@@ -54,12 +53,8 @@ async function replaceCheckpoint(directory: string): Promise<void> {
     }
     if (meta === undefined) return;
     const data = await store.openSnapshot(meta);
-    const { changesSince, sizeBytes } = data;
-    // Only a checkpoint has `changesSince`. Without it the store writes a snapshot, and removes the checkpoint.
-    const chunks = (): AsyncIterable<Uint8Array> => data.chunks();
-    if (changesSince !== undefined) {
-      await store.writeSnapshot({ meta, data: { sizeBytes, chunks, release: () => {} } });
-    }
+    // The store writes a snapshot, and removes the checkpoint.
+    if (data instanceof CheckpointData) await store.writeSnapshot({ meta, data });
     data.release();
   } finally {
     await store.close();

@@ -1,28 +1,25 @@
-import { type ChangedPages, decodeChangedPages } from '../../protocol/page-changes.ts';
+import { bytesOfSlice, type PageSlice } from '../../pages/page-slice.ts';
+import { checkpointBlockBytes } from './format.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
 
-/**
- * The databases in a list of changes (protocol/page-changes.ts). The changes of each must be read before the next database is
- * asked for.
- */
+/** The databases in the slices of `PinnedState.changesSince`. The changes of each must be read before the next database is asked for. */
 export async function* databasesIn(
-  parts: AsyncIterable<Uint8Array>,
+  slices: AsyncIterable<PageSlice>,
 ): AsyncGenerator<DatabaseChange> {
-  const list = parts[Symbol.asyncIterator]();
-  const next = async (): Promise<ChangedPages | undefined> => {
-    const { done, value } = await list.next();
-    return done === true ? undefined : decodeChangedPages(value);
-  };
-  let part = await next();
+  const list = slices[Symbol.asyncIterator]();
+  let next = await list.next();
   async function* pagesOf(name: string): AsyncGenerator<ChangedPage> {
-    while (part?.name === name) {
-      yield* part.pages;
-      part = await next();
+    for (; next.done !== true && next.value.name === name; next = await list.next()) {
+      const bytes = bytesOfSlice(next.value);
+      for (const [at, number] of next.value.numbers.entries()) {
+        const from = at * checkpointBlockBytes;
+        yield { number, content: bytes.subarray(from, from + checkpointBlockBytes) };
+      }
     }
   }
   try {
-    while (part !== undefined) {
-      const { name, pageCount, isNew } = part;
+    while (next.done !== true) {
+      const { name, pageCount, isNew } = next.value;
       yield { name, pageCount, isNew, changed: pagesOf(name) };
     }
   } finally {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/clock.ts';
 import { nextTurn } from '../../base/next-turn.ts';
-import type { FiledChanges } from '../../pages/checkpoint-port.ts';
+import type { NewPlaces } from '../../pages/checkpoint-port.ts';
 import { tablePages } from './format.ts';
 import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts';
 
@@ -15,8 +15,8 @@ export async function changedPlaces(
   before: Generation | undefined,
   after: Generation,
   clock: Clock,
-): Promise<Pick<FiledChanges, 'databases' | 'replaced'>> {
-  const databases: FiledChanges['databases'][number][] = [];
+): Promise<Pick<NewPlaces, 'databases' | 'replaced'>> {
+  const databases: NewPlaces['databases'][number][] = [];
   const replaced: number[] = [];
   let compared = 0;
   const isTurnOver = (): boolean => ++compared % tablesPerTurn === 0;

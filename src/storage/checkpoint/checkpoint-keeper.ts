@@ -1,19 +1,21 @@
 import { join } from 'node:path';
 import { nextTurn } from '../../base/next-turn.ts';
 import { SerialQueue } from '../../base/serial-queue.ts';
+import { type PinnedState, StateSnapshot } from '../../pages/checkpoint-port.ts';
+import type { PageSlice } from '../../pages/page-slice.ts';
 import { snapshotBytes } from '../../protocol/snapshot-content.ts';
-import type { ChangesSince, Snapshot, SnapshotData, SnapshotMeta } from '../../raft/types.ts';
+import type { SnapshotData, SnapshotMeta } from '../../raft/types.ts';
 import { checkpointName } from '../directory/file-names.ts';
 import { DiskFullError, StorageError } from '../errors.ts';
 import type { Repaired, StoredPage } from '../scrub/damage.ts';
-import { leavingSpace } from '../snapshot/snapshot-space.ts';
+import { leavingSpace, spaceGuard } from '../snapshot/snapshot-space.ts';
 import type { DiskRaftStoreOptions } from '../store-options.ts';
 import { databasesIn } from './change-list.ts';
 import { changedPlaces } from './changed-places.ts';
-import { checkpointData } from './checkpoint-data.ts';
+import { CheckpointData } from './checkpoint-data.ts';
 import { CheckpointFile } from './checkpoint-file.ts';
 import { databasesInContent } from './content-changes.ts';
-import { tablePages } from './format.ts';
+import { checkpointBlockBytes, tablePages } from './format.ts';
 import type { Generation } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
 import type { OnMeta } from './load-generation.ts';
@@ -23,7 +25,7 @@ import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 export interface ReceivedCheckpoint {
   readonly file: CheckpointFile;
   readonly path: string;
-  readonly data: SnapshotData;
+  readonly data: CheckpointData;
   /** Removes it. */
   discard(): Promise<void>;
 }
@@ -105,8 +107,8 @@ export class CheckpointKeeper {
     return this.#dataOf(file);
   }
 
-  #dataOf(file: CheckpointFile): SnapshotData {
-    return checkpointData({
+  #dataOf(file: CheckpointFile): CheckpointData {
+    return new CheckpointData({
       path: file.openPath,
       reader: file.read(),
       hold: () => this.#hold(file),
@@ -164,20 +166,22 @@ export class CheckpointKeeper {
     });
   }
 
-  /** Whether databases like these have checkpoints. */
-  takes({ changesSince, places, sizeBytes }: SnapshotData): boolean {
+  /** The state in a snapshot, if databases like these have checkpoints. */
+  stateOf(data: SnapshotData): PinnedState | undefined {
+    if (!(data instanceof StateSnapshot)) return undefined;
     const { checkpointFromBytes = Number.POSITIVE_INFINITY } = this.#deps;
-    const isLarge = sizeBytes >= checkpointFromBytes || places !== undefined;
-    return changesSince !== undefined && isLarge;
+    const { state } = data;
+    const isLarge = state.sizeBytes >= checkpointFromBytes || state.wantsPlaces !== undefined;
+    return isLarge ? state : undefined;
   }
 
   /**
    * Makes a new checkpoint: writes what has changed since the last one. Returns the size of the changes. Undefined: there is no
    * checkpoint of this snapshot. Rejects only when the disk has failed.
+   * @param state from `stateOf`
    */
-  async follow({ meta, data }: Snapshot): Promise<number | undefined> {
-    const { changesSince } = data;
-    if (changesSince === undefined || !this.takes(data)) {
+  async follow(meta: SnapshotMeta, state: PinnedState | undefined): Promise<number | undefined> {
+    if (state === undefined) {
       await this.dropUnneeded();
       return undefined;
     }
@@ -185,9 +189,9 @@ export class CheckpointKeeper {
       await this.#checkBlocks();
       if (this.#closed) return undefined;
       try {
-        const written = await this.#write(meta, changesSince);
+        const written = await this.#write(meta, state);
         if (this.#file?.isMostlyFree) await this.#file.compact();
-        await this.#tellPlaces(data);
+        await this.#tellPlaces(state);
         return written;
       } catch (error) {
         await this.#endAttempt(error);
@@ -281,19 +285,19 @@ export class CheckpointKeeper {
       });
   }
 
-  async #tellPlaces({ filed, places }: SnapshotData): Promise<void> {
+  async #tellPlaces(state: PinnedState): Promise<void> {
     const file = this.#file;
-    if (file === undefined || places === undefined || filed === undefined) return;
-    const isKnown = places === 'changed' && this.#known?.file === file;
+    if (file === undefined || state.wantsPlaces === undefined) return;
+    const isKnown = state.wantsPlaces === 'changed' && this.#known?.file === file;
     const known = isKnown ? this.#known?.generation : undefined;
     // Nobody writes over the blocks of `known`: the state machine still holds it.
     const release = this.#hold(file);
     const changes = await changedPlaces(known, file.generation, this.#deps.clock);
-    filed({ path: file.openPath, ...changes, release });
+    state.placed({ path: file.openPath, ...changes, release });
   }
 
   /** Returns the size of the changes. */
-  async #write(meta: SnapshotMeta, changesSince: ChangesSince): Promise<number> {
+  async #write(meta: SnapshotMeta, state: PinnedState): Promise<number> {
     const { disk, directory } = this.#deps;
     let file = this.#file;
     if (file === undefined) {
@@ -304,15 +308,17 @@ export class CheckpointKeeper {
     }
     let written = 0;
     const isClosed = (): boolean => this.#closed;
-    async function* counted(changes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-      for await (const part of changes) {
+    const take = await spaceGuard(disk, directory);
+    async function* counted(slices: AsyncIterable<PageSlice>): AsyncGenerator<PageSlice> {
+      for await (const slice of slices) {
         if (isClosed()) throw new Error('the store is closed');
-        written += part.length;
-        yield part;
+        const bytes = slice.numbers.length * checkpointBlockBytes;
+        await take(bytes);
+        written += bytes;
+        yield slice;
       }
     }
-    const changes = counted(changesSince(file.meta));
-    await file.write(meta, databasesIn(leavingSpace(disk, directory, changes)));
+    await file.write(meta, databasesIn(counted(state.changesSince(file.meta))));
     return written;
   }
 

@@ -22,8 +22,7 @@ const never = { logBytes: Number.POSITIVE_INFINITY, dataBytes: Number.POSITIVE_I
  * a third of the time. So a server that is busy with checkpoints anyway gets no more of them.
  */
 export class CheckpointPace {
-  /** Called once when the next checkpoint is due. */
-  onDue: () => void = () => {};
+  readonly #onDue: () => void;
   readonly #clock: Clock;
   readonly #from: EarlyCheckpoints;
   /** The size of the entries that were appended since the last checkpoint began. */
@@ -33,7 +32,9 @@ export class CheckpointPace {
   #pause: Timer | undefined;
   #closed = false;
 
-  constructor(clock: Clock, from: EarlyCheckpoints = never) {
+  /** @param onDue called once when the next checkpoint is due */
+  constructor(clock: Clock, from: EarlyCheckpoints = never, onDue = (): void => {}) {
+    this.#onDue = onDue;
     this.#clock = clock;
     this.#from = from;
   }
@@ -50,7 +51,7 @@ export class CheckpointPace {
     for (const { data } of entries) this.#logBytes += data.length;
     if (!this.#mayAsk || this.#logBytes < this.#from.logBytes) return;
     this.#mayAsk = false;
-    this.onDue();
+    this.#onDue();
   }
 
   /** Runs `write`, and returns its result. Undefined means that it has made no checkpoint: then none is asked for. */

@@ -1,4 +1,5 @@
-import { headBytesOf, type PartInLog } from '../../pages/part-in-log.ts';
+import { headBytesOf } from '../../pages/part-in-log.ts';
+import type { CommandStub } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { batchHeadersBytes } from './segment.ts';
 import type { Batch } from './segment-reader.ts';
@@ -30,12 +31,12 @@ export function visitPlaces(
 export function partAt(
   { data, type }: Entry,
   { batchAt, batchBytes, dataAt, segment }: EntryPlace,
-): PartInLog | undefined {
+): CommandStub | undefined {
   const headBytes = type === 'command' ? headBytesOf(data) : undefined;
   if (headBytes === undefined || headBytes > data.length) return undefined;
   return {
     // A copy: the data points into a larger piece of memory, which has to become free.
     head: Buffer.from(data.subarray(0, headBytes)),
-    pages: { segment, batchAt, batchBytes, pagesAt: dataAt + headBytes },
+    rest: { segment, batchAt, batchBytes, restAt: dataAt + headBytes },
   };
 }

@@ -1,4 +1,5 @@
-import { isPart, type ReleasedEntry, released } from '../../raft/released-entry.ts';
+import { isPart } from '../../pages/sql-state-format.ts';
+import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { type EntryPlace, partAt } from '../log/entry-place.ts';
 
@@ -32,7 +33,7 @@ export class KeptEntries {
   add(entry: Entry, place: EntryPlace): void {
     const part = this.#pagesStay ? partAt(entry, place) : undefined;
     if (part !== undefined) {
-      this.addWithoutData(released(entry, part));
+      this.addWithoutData(released(entry, true, part));
       return;
     }
     this.entries.push(entry);
@@ -50,7 +51,7 @@ export class KeptEntries {
   addWithoutData(entry: Entry | ReleasedEntry): void {
     for (const before of this.entries.splice(0)) this.#release(before, this.#pagesStay);
     const isTaken = this.#pagesStay || entry.data !== undefined;
-    this.older.push(isTaken ? entry : { ...entry, part: undefined });
+    this.older.push(isTaken ? entry : { ...entry, stub: undefined });
   }
 
   clear(): void {
@@ -68,6 +69,8 @@ export class KeptEntries {
     if (keeps) this.#olderBytes += length;
     // The data points into a larger piece of memory, which has to become free.
     const isWhole = keeps || entry.type === 'change';
-    this.older.push(isWhole ? { ...entry, data: Buffer.from(entry.data) } : released(entry));
+    this.older.push(
+      isWhole ? { ...entry, data: Buffer.from(entry.data) } : released(entry, isPart(entry)),
+    );
   }
 }

@@ -1,5 +1,6 @@
-import { pageBytes } from '../../protocol/commands.ts';
 import { decodePartHead } from '../../pages/part-in-log.ts';
+import { isPart } from '../../pages/sql-state-format.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry, Index } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk/disk.ts';
@@ -110,7 +111,7 @@ function headerBytesOf(bytes: Buffer, leftBytes: number): number | undefined {
 function withoutData(entry: Entry, place: EntryPlace): Entry | ReleasedEntry {
   // The data points into a larger piece of memory, which has to become free.
   if (entry.type === 'change') return { ...entry, data: Buffer.from(entry.data) };
-  return released(entry, partAt(entry, place));
+  return released(entry, isPart(entry), partAt(entry, place));
 }
 
 function startOf(
@@ -139,7 +140,10 @@ function coveredIn(
   return entries.map(({ index, term }, at): ReadEntry => {
     const sizeBytes = dataBytesAt(header, at);
     // The data was not read, so the entry may be a part.
-    return { entry: { index, term, data: undefined, sizeBytes, isPart: true }, place: undefined };
+    return {
+      entry: { index, term, data: undefined, sizeBytes, isExtension: true },
+      place: undefined,
+    };
   });
 }
 
@@ -159,11 +163,9 @@ function partIn({
   const place = { segment: from.segment, batchAt: offset, batchBytes: sizeBytes, dataAt };
   const part = partAt(entry, place);
   if (part === undefined) return undefined;
-  const { index, term } = entry;
   const dataBytes = dataBytesAt(header, 0);
   if (dataBytes !== part.head.length + decodePartHead(part.head).numbers.length * pageBytes) return;
-  const released = { index, term, data: undefined, sizeBytes: dataBytes, isPart: true, part };
-  return [{ entry: released, place: undefined }];
+  return [{ entry: { ...released(entry, true, part), sizeBytes: dataBytes }, place: undefined }];
 }
 
 /** All entries of a batch. Checks their data. */

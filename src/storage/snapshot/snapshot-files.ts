@@ -186,11 +186,6 @@ export class StoredSnapshot implements SnapshotData {
     }
   }
 
-  /** See `SnapshotData`. */
-  get holdFile(): SnapshotData['holdFile'] {
-    return this.checkpoint?.data.holdFile;
-  }
-
   /** Gives the file its final name; from then on `release` leaves it alone. */
   moveTo(path: string): Promise<void> {
     return this.#access.run(async () => {

@@ -86,9 +86,10 @@ export class SnapshotKeeper {
     const { checkpoint, checkpointPace, queue } = this.#deps;
     const { data, meta } = snapshot;
     this.#neededFrom = snapshot.neededFrom;
-    const isWhole = !checkpoint.takes(data) || (await this.#isWholeDue(snapshot));
+    const state = checkpoint.stateOf(data);
+    const isWhole = state === undefined || (await this.#isWholeDue(snapshot));
     const changedBytes = await checkpointPace.around(data.sizeBytes, () =>
-      queue.watch(checkpoint.follow(snapshot)),
+      queue.watch(checkpoint.follow(meta, state)),
     );
     if (changedBytes === undefined) {
       await this.#writeWhole(snapshot);

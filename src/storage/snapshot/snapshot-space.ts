@@ -17,19 +17,29 @@ export async function* leavingSpace(
   directory: string,
   chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
+  const take = await spaceGuard(disk, directory);
+  for await (const chunk of chunks) {
+    await take(chunk.length);
+    yield chunk;
+  }
+}
+
+/** The same for other content. Call the result with the size of each piece before it is written. */
+export async function spaceGuard(
+  disk: Pick<Disk, 'freeBytes'>,
+  directory: string,
+): Promise<(bytes: number) => Promise<void>> {
   const free = async (): Promise<number> =>
     (await disk.freeBytes?.(directory)) ?? Number.POSITIVE_INFINITY;
   const leftBytes = SHARE_LEFT * (await free());
   const lookAfterBytes = Math.min(LOOK_AFTER_BYTES, leftBytes);
   let newBytes = 0;
-  for await (const chunk of chunks) {
-    newBytes += chunk.length;
-    if (newBytes >= lookAfterBytes) {
-      newBytes = 0;
-      if ((await free()) < leftBytes) {
-        throw new DiskFullError(directory, new Error('a snapshot leaves no space for the log'));
-      }
+  return async (bytes) => {
+    newBytes += bytes;
+    if (newBytes < lookAfterBytes) return;
+    newBytes = 0;
+    if ((await free()) < leftBytes) {
+      throw new DiskFullError(directory, new Error('a snapshot leaves no space for the log'));
     }
-    yield chunk;
-  }
+  };
 }

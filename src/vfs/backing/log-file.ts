@@ -1,5 +1,5 @@
-import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesInLog } from '../../pages/part-in-log.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 import { LogReader, type LogReading, type LogRuns } from './log-runs.ts';
 import type { TransactionFile } from './transaction-source.ts';
 
@@ -29,10 +29,10 @@ export class LogFile implements TransactionFile {
   }
 
   /** Adds `count` pages. Returns the block of the first. */
-  add({ batchAt, batchBytes, pagesAt, segment }: PagesInLog, count: number): number {
+  add({ batchAt, batchBytes, restAt, segment }: PagesInLog, count: number): number {
     const descriptor = this.#opened.get(segment.path) ?? this.#access.open(segment.path);
     this.#opened.set(segment.path, descriptor);
-    return this.#runs.add({ descriptor, batchAt, batchBytes, pagesAt, count });
+    return this.#runs.add({ descriptor, batchAt, batchBytes, pagesAt: restAt, count });
   }
 
   failed(cause: unknown): void {

@@ -1,5 +1,5 @@
-import { pageBytes } from '../../protocol/commands.ts';
 import { mostPagesInLog } from '../../pages/part-in-log.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 
 /*
  * Pages of large transactions that a start leaves in the log until a checkpoint has them. They lie there in runs, one for each part of a

@@ -1,5 +1,5 @@
+import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import type { PageRun } from '../../pages/unencoded-part.ts';
 import { CheckpointSource, type PageFile } from '../backing/checkpoint-source.ts';
 import type { LogAccess } from '../backing/log-file.ts';
 import { LostPageError, PageFault, type PageSource, PageSources } from '../backing/page-source.ts';

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
+import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import type { PageRun } from '../../pages/unencoded-part.ts';
 
 /*
  * A frame is memory for one page. All threads share the frames. They lie in slabs of 1 MiB; a frame has a number from 1 on. Only the

@@ -1,4 +1,4 @@
-import type { PageRun } from '../../pages/unencoded-part.ts';
+import type { PageRun } from '../../pages/page-slice.ts';
 import { SlotTable } from '../backing/slot-table.ts';
 import type { Frames } from './frames.ts';
 

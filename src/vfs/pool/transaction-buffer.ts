@@ -1,5 +1,5 @@
+import type { PageRun } from '../../pages/page-slice.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import type { PageRun } from '../../pages/unencoded-part.ts';
 import type { ScratchFile } from '../backing/scratch-file.ts';
 import { noSource } from '../backing/slot-table.ts';
 import { Frames, framesPerSlab } from './frames.ts';

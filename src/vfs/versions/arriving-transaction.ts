@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts';
-import { pageBytes } from '../../protocol/commands.ts';
 import type { PagesInLog } from '../../pages/part-in-log.ts';
+import { pageBytes } from '../../protocol/commands.ts';
 import { LogFile } from '../backing/log-file.ts';
 import { TransactionSource } from '../backing/transaction-source.ts';
 import type { CapturedPage } from '../files/paged-database.ts';

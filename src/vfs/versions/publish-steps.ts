@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import type { FiledDatabase } from '../../pages/checkpoint-port.ts';
+import type { CheckpointedDatabase } from '../../pages/checkpoint-port.ts';
 import type { CheckpointSource } from '../backing/checkpoint-source.ts';
 import { slotsPerGroup } from '../backing/slot-table.ts';
 import type { SpeculativeTransaction } from '../files/paged-database.ts';
@@ -74,7 +74,7 @@ export function* publishContent(database: Database, slots: readonly number[]): P
 /** Gives a database pages that stay in the checkpoint. Before, it has only its first page. */
 export function* publishCheckpointed(
   database: Database,
-  { pageCount, places }: FiledDatabase,
+  { pageCount, places }: CheckpointedDatabase,
   source: CheckpointSource,
 ): PublishSteps {
   const { memory } = database.store;
