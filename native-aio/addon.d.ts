@@ -123,13 +123,6 @@ export declare class SocketReader {
   remove(number: number): void
 }
 
-/**
- * Asks the kernel to give the calling thread a processor for `microseconds` at a time. A thread with a shorter time slice than others
- * gets a processor sooner after it wakes, and on average for as much time as before. Threads that it starts have the usual time slice.
- * Returns false when the system does not allow it. Linux before 6.12 ignores the time slice.
- */
-export declare function setTimeSlice(microseconds: number): boolean;
-
 /** The version of this addon. `index.js` refuses an addon whose version is not that of `package.json`. */
 export declare function version(): string;
 

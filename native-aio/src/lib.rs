@@ -9,7 +9,6 @@ pub mod durable_writer;
 pub mod file_lock;
 pub mod free_memory;
 pub mod socket_reader;
-pub mod time_slice;
 
 mod callback;
 mod crc;
