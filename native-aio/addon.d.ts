@@ -123,6 +123,36 @@ export declare class SocketReader {
   remove(number: number): void
 }
 
+/** Lets `TlsRecords` find the TLS connections that begin from now on. False: this Node.js does not export OpenSSL 3. */
+export declare function watchTlsConnections(): boolean;
+
+/** Decrypts and encrypts for one accepted TLS connection of this thread, with the OpenSSL of Node.js. */
+export declare class TlsRecords {
+  /**
+   * `finished` is the result of `getFinished` of a `TLSSocket` whose handshake is over, and `descriptor` that of its
+   * socket. Throws when no such connection is known, or when it does not speak TLS 1.3.
+   */
+  constructor(finished: Uint8Array, descriptor: number)
+  /**
+   * Takes the encrypted bytes of `source` from `start` to `end`, and decrypts all complete records into `target`, which
+   * is other memory. Returns the number of bytes there; when `target` is full, call again without new bytes. Throws
+   * when OpenSSL has given up the connection.
+   */
+  decrypt(source: Uint8Array, start: number, end: number, target: Uint8Array): number
+  /** Whether `decrypt` has found the alert close_notify. */
+  hasEnded(): boolean
+  /**
+   * Encrypts bytes and sends them, without waiting. Returns how many encrypted bytes the kernel has not taken. These
+   * leave with the next write of Node.js, which may be an empty one.
+   *
+   * Returns -1 and does nothing when Node.js has to write the bytes: they are more than 64 KiB, or earlier bytes wait, or
+   * the connection has ended.
+   */
+  send(bytes: Uint8Array): number
+  /** Call this before the descriptor is closed. Afterwards `decrypt` returns 0, and `send` returns -1. */
+  close(): void
+}
+
 /** The version of this addon. `index.js` refuses an addon whose version is not that of `package.json`. */
 export declare function version(): string;
 

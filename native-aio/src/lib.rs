@@ -9,12 +9,15 @@ pub mod durable_writer;
 pub mod file_lock;
 pub mod free_memory;
 pub mod socket_reader;
+pub mod tls_records;
 
 mod callback;
 mod crc;
+mod openssl;
 mod request;
 mod ring;
 mod sockets;
+mod symbol;
 #[cfg(test)]
 mod testing;
 mod uv;

@@ -1,7 +1,8 @@
 //! The functions of libuv that the addon needs. Node.js exports them, and this module looks them up at run time. So the unit
 //! tests can run without Node.js, and a runtime without libuv (Deno, Bun) gets an error instead of a crash.
 
-use std::ffi::{c_char, c_int, c_void};
+use crate::symbol::symbol;
+use std::ffi::{c_int, c_void};
 use std::sync::OnceLock;
 
 /// `uv_handle_type` of libuv 1.x.
@@ -15,6 +16,7 @@ pub type PollCallback = extern "C" fn(*mut Handle, c_int, c_int);
 pub type AsyncCallback = extern "C" fn(*mut Handle);
 pub type CloseCallback = extern "C" fn(*mut Handle);
 
+/// These signatures are those of every release of libuv 1.x.
 pub struct Uv {
     pub handle_size: unsafe extern "C" fn(c_int) -> usize,
     pub handle_set_data: unsafe extern "C" fn(*mut Handle, *mut c_void),
@@ -27,19 +29,6 @@ pub struct Uv {
     pub poll_stop: unsafe extern "C" fn(*mut Handle) -> c_int,
     pub async_init: unsafe extern "C" fn(*mut Loop, *mut Handle, AsyncCallback) -> c_int,
     pub async_send: unsafe extern "C" fn(*mut Handle) -> c_int,
-}
-
-macro_rules! symbol {
-    ($name:literal) => {{
-        // SAFETY: this only looks up a symbol by its name.
-        let address =
-            unsafe { libc::dlsym(libc::RTLD_DEFAULT, concat!($name, "\0").as_ptr() as *const c_char) };
-        if address.is_null() {
-            return None;
-        }
-        // SAFETY: the function has this signature in every release of libuv 1.x.
-        unsafe { std::mem::transmute::<*mut c_void, _>(address) }
-    }};
 }
 
 // The fields of `Uv` give the type of each function, so an annotation at the cast would only repeat it.

@@ -1,12 +1,13 @@
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { connect, type TLSSocket } from 'node:tls';
+import { connect, type SecureVersion, type TLSSocket } from 'node:tls';
 import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { loadNativeAddon } from '../../src/native/addon.ts';
 import { clientReading } from '../../src/runtime/sockets/client-reading.ts';
-import type { StartReading } from '../../src/runtime/sockets/reading.ts';
+import type { Reading, StartReading } from '../../src/runtime/sockets/reading.ts';
 import { TlsWriter } from '../../src/runtime/sockets/tls-writes.ts';
 import { TlsAcceptor } from '../../src/security/tls/tls-acceptor.ts';
 import { TestAuthority } from '../support/certificates.ts';
@@ -53,10 +54,10 @@ class Network extends Duplex {
 }
 
 /** Both ends of a TLS connection whose handshake is over, and the sockets below them. The client has sent "first ". */
-async function tlsPair(t: Test) {
+async function tlsPair(t: Test, maxVersion: SecureVersion = 'TLSv1.3') {
   const { accepted: below, client: socket } = await pair(t);
   const network = new Network(socket.setNoDelay());
-  const client = connect({ socket: network, ca: texts.ca, cert: texts.cert, key: texts.key });
+  const client = connect({ socket: network, ...texts, maxVersion });
   client.on('error', () => {});
   // Bytes that arrive together with the end of the handshake must not be lost.
   client.write('first ');
@@ -87,8 +88,8 @@ async function readPair(t: Test, startReading: StartReading, onReceived = (_all:
   return { ...ends, reading, received, errors, closed };
 }
 
-function writerFor(socket: TLSSocket, drained = () => {}): TlsWriter {
-  const writer = TlsWriter.for(socket, drained);
+function writerFor(reading: Reading, drained = () => {}): TlsWriter {
+  const writer = TlsWriter.for(reading, drained);
   if (writer === undefined) throw new Error('this Node.js cannot write TLS directly');
   return writer;
 }
@@ -102,6 +103,32 @@ t.test('reading through Node', (t) => suite(t, clientReading(undefined)));
 t.test('reading with the addon', { skip: addon === undefined && reason }, async (t) => {
   const startReading = clientReading(addon);
   await suite(t, startReading);
+
+  await t.test('the addon serves TLS 1.3, and leaves TLS 1.2 to Node', async (t) => {
+    for (const version of ['TLSv1.2', 'TLSv1.3'] as const) {
+      const { accepted, client } = await tlsPair(t, version);
+      let text = '';
+      const reading = startReading(accepted, (bytes) => {
+        text += bytes.toString();
+      });
+      client.write('second');
+      await until(() => text === 'first second');
+      t.equal(reading.tlsRecords !== undefined, version === 'TLSv1.3');
+    }
+  });
+
+  await t.test('the addon leaves a connection alone after Node has freed it', async (t) => {
+    const { accepted, client } = await tlsPair(t);
+    const finished = accepted.getFinished();
+    t.throws(() => new addon.TlsRecords(client.getFinished(), -1), /no such TLS connection/);
+    const records = new addon.TlsRecords(finished, -1);
+    t.throws(() => new addon.TlsRecords(finished, -1), /no such TLS connection/);
+    await once(accepted.destroy(), 'close');
+    // Node frees the connection in the next turn.
+    await new Promise((resolve) => setImmediate(resolve));
+    t.equal(records.send(Buffer.from('too late')), -1);
+    t.equal(records.decrypt(noise(100), 0, 100, Buffer.alloc(100)), 0);
+  });
 
   await t.test('records that arrive together are received together', async (t) => {
     const calls: string[] = [];
@@ -220,7 +247,7 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
       queueMicrotask(() => writer.write(Buffer.from(`answer to ${all}`)));
     });
     const { client, network, errors, closed } = ends;
-    const writer = writerFor(ends.accepted);
+    const writer = writerFor(ends.reading);
     let answers = '';
     client.on('data', (bytes: Buffer) => {
       answers += bytes.toString();
@@ -251,9 +278,9 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     const damaged = await recordOf('damaged');
     damaged[8] ^= 1;
     // This client does not react to the alert.
-    network.socket.removeAllListeners('data');
+    const alerted = once(network.socket.removeAllListeners('data'), 'data');
     network.socket.write(Buffer.concat([damaged, await recordOf('behind it')]));
-    await closed;
+    await Promise.all([alerted, closed]);
     t.equal(received(), '');
     t.match(errors, [{ message: /bad record mac/ }]);
   });
@@ -261,12 +288,15 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
   for (const side of ['accepted', 'below'] as const) {
     await t.test(`after the ${side} socket is destroyed its descriptor is free`, async (t) => {
       const old = await readPair(t, startReading);
+      const writer = writerFor(old.reading);
       old[side].destroy();
+      t.equal(old.reading.tlsRecords?.send(Buffer.from('too late')) ?? -1, -1);
       await old.closed;
       old.network.socket.destroy();
       // The next connection gets the same descriptor. The old reading must not touch it.
       const next = await readPair(t, startReading);
       old.reading.pause();
+      writer.write(Buffer.from('too late'));
       next.client.write('next');
       await until(() => next.received() !== '');
       t.equal(next.received(), 'next');
@@ -289,34 +319,52 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
   });
 
   await t.test('writing to a client that has gone does not throw', async (t) => {
-    const { accepted, network, closed } = await readPair(t, startReading);
-    const writer = writerFor(accepted);
+    const { accepted, network, reading, closed } = await readPair(t, startReading);
+    const writer = writerFor(reading);
     network.socket.destroy();
-    for (let i = 0; i < 3; i++) writer.write(noise(100_000));
+    for (let i = 0; i < 3; i++) writer.write(noise(10_000));
     await closed;
     writer.write(Buffer.from('too late'));
     writer.end();
     t.ok(accepted.destroyed);
   });
-}
 
-t.test('answers arrive in order, also when the client does not read', async (t) => {
-  const { accepted, client } = await tlsPair(t);
-  let drained = 0;
-  const writer = writerFor(accepted, () => drained++);
-  client.pause();
-  const sent = noise(8_000_000);
-  for (let at = 0; at < sent.length; at += 100_000) {
-    const bytes = Buffer.from(sent.subarray(at, at + 100_000));
-    if (writer.write(bytes)) bytes.fill(0);
-  }
-  t.ok(writer.bufferedBytes > 0);
-  writer.end();
-  const pieces: Buffer[] = [];
-  client.on('data', (bytes: Buffer) => pieces.push(bytes));
-  client.resume();
-  await once(client, 'end');
-  t.ok(Buffer.concat(pieces).equals(sent));
-  t.equal(writer.bufferedBytes, 0);
-  t.equal(drained, 1);
-});
+  await t.test('answers arrive in order, also when the client does not read', async (t) => {
+    const { client, network, reading } = await readPair(t, startReading);
+    let drained = 0;
+    const writer = writerFor(reading, () => drained++);
+    const random = seededRandom(9);
+    const source = noise(200_000);
+    const [sent, got] = [createHash('sha256'), createHash('sha256')];
+    let missingBytes = 0;
+    client.on('data', (bytes: Buffer) => {
+      got.update(bytes);
+      missingBytes -= bytes.length;
+    });
+    const write = (length: number) => {
+      const from = random.int(0, 100_000);
+      const bytes = Buffer.from(source.subarray(from, from + length));
+      sent.update(bytes);
+      missingBytes += length;
+      if (writer.write(bytes)) bytes.fill(0);
+    };
+    // Without a turn the client reads nothing. So each round fills the buffers of the kernel, in the middle of a record.
+    for (let round = 1; round <= 3; round++) {
+      await new Promise((resolve) => setImmediate(resolve));
+      while (writer.bufferedBytes === 0) write(random.int(1, 60_000));
+      write(100_000);
+      write(10);
+      await until(() => missingBytes === 0 && writer.bufferedBytes === 0);
+      t.equal(drained, round);
+    }
+    // No later write pushes the last bytes out.
+    await new Promise((resolve) => setImmediate(resolve));
+    while (writer.bufferedBytes === 0) write(50_000);
+    await until(() => missingBytes === 0);
+    write(10);
+    writer.end();
+    await once(client, 'end');
+    t.equal(got.digest('hex'), sent.digest('hex'));
+    t.notOk(network.socket.errored);
+  });
+}

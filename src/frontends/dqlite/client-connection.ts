@@ -89,7 +89,7 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     });
     const { socket } = this.#reading;
     const drained = (): void => this.#requests?.drained();
-    this.#writer = TlsWriter.for(socket, drained) ?? new SocketWriter(socket, drained);
+    this.#writer = TlsWriter.for(this.#reading, drained) ?? new SocketWriter(socket, drained);
     // Clients often leave with a reset or a broken pipe. `close` follows.
     socket.on('error', (error) => logger.debug({ err: error }, 'client connection failed'));
     socket.on('close', this.#onClose);

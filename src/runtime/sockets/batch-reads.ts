@@ -12,13 +12,10 @@ export function readInBatch(
   accepted: Socket,
   receive: (bytes: Buffer) => void,
 ): Reading | undefined {
-  const inbox = new Inbox((bytes) => {
-    if (!socket.destroyed) receive(bytes);
-  });
   const batched = batch.add(accepted, {
     keep: (source, start, end) => inbox.add(copyToSlab(source, start, end)),
     deliver: () => inbox.deliver(),
-    ended: (error) => (error === undefined ? endStream(socket) : socket.destroy(error)),
+    ended: (error) => endStream(socket, error),
   });
   if (batched === undefined) return undefined;
   const handle = takeHandle(accepted);
@@ -27,6 +24,7 @@ export function readInBatch(
     return undefined;
   }
   const socket = new UnreadSocket(handle, batched.leave);
+  const inbox = new Inbox(socket, receive);
   batched.start();
   return {
     socket,

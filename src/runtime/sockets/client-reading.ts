@@ -1,3 +1,4 @@
+import type { TLSSocket } from 'node:tls';
 import type { NativeAddon } from '../../native/addon.ts';
 import { readInBatch } from './batch-reads.ts';
 import type { StartReading } from './reading.ts';
@@ -5,11 +6,16 @@ import { SocketBatch } from './socket-batch.ts';
 import { readStatically } from './static-reads.ts';
 import { readTls } from './tls-reads.ts';
 
-/** Returns the fastest way to read the sockets of clients, with or without TLS. Without the addon Node reads them. */
+/**
+ * Returns the fastest way to read the sockets of clients, with or without TLS. Without the addon Node reads them. Call this before the
+ * first TLS handshake: the addon knows only connections that begin later.
+ */
 export function clientReading(addon: NativeAddon | undefined): StartReading {
   const batch = addon && new SocketBatch(addon);
+  const tlsBatching =
+    batch && addon.watchTlsConnections() ? { batch, TlsRecords: addon.TlsRecords } : undefined;
   return (accepted, receive) => {
-    if ('encrypted' in accepted) return readTls(batch, accepted, receive);
+    if ('encrypted' in accepted) return readTls(tlsBatching, accepted as TLSSocket, receive);
     return (batch && readInBatch(batch, accepted, receive)) ?? readStatically(accepted, receive);
   };
 }

@@ -1,12 +1,16 @@
+import type { Socket } from 'node:net';
+
 const nothing = Buffer.alloc(0);
 
 /** The bytes of one connection between their arrival and `receive`. They leave in their order, and not during a pause. */
 export class Inbox {
+  readonly #socket: Socket;
   readonly #receive: (bytes: Buffer) => void;
   #isPaused = false;
   #bytes: Buffer | undefined;
 
-  constructor(receive: (bytes: Buffer) => void) {
+  constructor(socket: Socket, receive: (bytes: Buffer) => void) {
+    this.#socket = socket;
     this.#receive = receive;
   }
 
@@ -24,9 +28,10 @@ export class Inbox {
     if (this.#bytes !== undefined) setImmediate(() => this.deliver());
   }
 
-  /** Calls `receive` with the bytes that wait, unless there is a pause. */
+  /** Calls `receive` with the bytes that wait, unless there is a pause or the socket is destroyed. */
   deliver(): void {
-    if (!this.#isPaused && this.#bytes !== undefined) this.#receive(this.take());
+    if (this.#bytes === undefined || this.#isPaused || this.#socket.destroyed) return;
+    this.#receive(this.take());
   }
 
   /** Returns the bytes that wait, which may be none. `receive` does not get them. */

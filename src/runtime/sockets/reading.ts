@@ -1,9 +1,15 @@
 import type { Socket } from 'node:net';
+import type { NativeAddon } from '../../native/addon.ts';
+
+/** Decrypts and encrypts for one TLS connection, with the OpenSSL of Node. */
+export type TlsRecords = InstanceType<NativeAddon['TlsRecords']>;
 
 /** Reads one accepted connection. */
 export interface Reading {
   /** Replaces the socket that was accepted. Write to it, close it and listen to its events, but do not read from it. */
   readonly socket: Socket;
+  /** For `TlsWriter`. Undefined unless the addon decrypts for this connection. */
+  readonly tlsRecords?: TlsRecords | undefined;
   /** After this call `receive` is not called until `resume`. */
   pause(): void;
   resume(): void;

@@ -113,8 +113,12 @@ function readFailure(errno: number): Error {
   return new Error(`read failed: ${getSystemErrorName(errno)}`);
 }
 
-/** Ends the reading side of a socket as Node does. Bytes that were written before still reach the other end. */
-export function endStream(socket: Socket): void {
+/** Ends the reading side of a socket as Node does. Without an error, bytes that were written before still reach the other end. */
+export function endStream(socket: Socket, error?: Error): void {
+  if (error !== undefined) {
+    socket.destroy(error);
+    return;
+  }
   socket.push(null);
   socket.read(0);
 }

@@ -9,8 +9,6 @@ export interface TlsHandle extends StreamHandle {
   /** Called when bytes were decrypted, or when the connection has ended. */
   onread: (this: TlsHandle, bytes?: ArrayBuffer) => void;
   useUserBuffer(buffer: Uint8Array): void;
-  /** Takes encrypted bytes as if libuv had read them. Calls `onread` for each record that is complete now. */
-  receive(bytes: Uint8Array): void;
   readStart(): number;
   readStop(): number;
   /** Node's stream keeps here whether it reads. It calls `readStart` only when this is false. */
@@ -26,8 +24,8 @@ export interface TlsHandle extends StreamHandle {
 /** Undefined: the connection has no TLS, or is closed, or this release of Node has no such handle. */
 export function tlsHandleOf(socket: Socket): TlsHandle | undefined {
   const handle = handleOf(socket) as Partial<TlsHandle> | null | undefined;
-  const { useUserBuffer, receive, readStart, readStop, onread, _parent: parent } = handle ?? {};
-  const methods = [useUserBuffer, receive, readStart, readStop, onread, parent?.close];
+  const { useUserBuffer, readStart, readStop, onread, _parent: parent } = handle ?? {};
+  const methods = [useUserBuffer, readStart, readStop, onread, parent?.close];
   const isKnown =
     binding !== undefined &&
     methods.every((method) => typeof method === 'function') &&

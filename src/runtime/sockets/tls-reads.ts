@@ -1,6 +1,8 @@
 import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import type { NativeAddon } from '../../native/addon.ts';
 import { Inbox } from './inbox.ts';
-import type { Reading } from './reading.ts';
+import type { Reading, TlsRecords } from './reading.ts';
 import { copyToSlab } from './slab-copies.ts';
 import {
   type BatchedSocket,
@@ -8,28 +10,33 @@ import {
   endStream,
   type SocketBatch,
 } from './socket-batch.ts';
+import { descriptorOf } from './socket-handle.ts';
 import { binding } from './stream-binding.ts';
 import { type TlsHandle, tlsHandleOf } from './tls-handle.ts';
 
 const nothing = Buffer.alloc(0);
-/** All connections share this memory: the bytes of one record are copied before the next one is decrypted. */
-const record = Buffer.allocUnsafeSlow(16 * 1024);
-/** The records that came in one read, which are passed on together: go-dqlite sends two for each request. */
-const gathered = Buffer.allocUnsafeSlow(64 * 1024);
-let gatheredBytes = 0;
+/** All connections share this memory: the decrypted bytes of one read are copied before the next read. */
+const decrypted = Buffer.allocUnsafeSlow(64 * 1024);
+
+/** The parts of the addon with which TLS connections are read together. */
+export interface TlsBatching {
+  readonly batch: SocketBatch;
+  readonly TlsRecords: NativeAddon['TlsRecords'];
+}
 
 /**
  * Starts to read a TLS connection whose handshake is over: see `StartReading`. Node's streams are left out, because their work costs more
  * than that of OpenSSL for a small request.
- * @param batch reads the encrypted bytes. Undefined: libuv reads them, and `readNow` finds none.
+ *
+ * Without `batching`, with TLS 1.2, and on a unix socket, Node reads and decrypts. Then `readNow` finds no bytes.
  */
 export function readTls(
-  batch: SocketBatch | undefined,
-  socket: Socket,
+  batching: TlsBatching | undefined,
+  socket: TLSSocket,
   receive: (bytes: Buffer) => void,
 ): Reading {
   const handle = tlsHandleOf(socket);
-  if (handle !== undefined) return new TlsReading({ batch, socket, handle, receive });
+  if (handle !== undefined) return new TlsReading({ batching, socket, handle, receive });
   socket.on('data', receive);
   return {
     socket,
@@ -41,8 +48,8 @@ export function readTls(
 }
 
 interface TlsReadingDependencies {
-  readonly batch: SocketBatch | undefined;
-  readonly socket: Socket;
+  readonly batching: TlsBatching | undefined;
+  readonly socket: TLSSocket;
   readonly handle: TlsHandle;
   readonly receive: (bytes: Buffer) => void;
 }
@@ -51,33 +58,30 @@ class TlsReading implements Reading, BatchMember {
   readonly socket: Socket;
   readonly #handle: TlsHandle;
   readonly #inbox: Inbox;
-  /** Undefined: libuv reads the connection. */
-  #batched: BatchedSocket | undefined;
-  /** `keep` is running. */
-  #isGathering = false;
-  /** `keep` has found the alert close_notify. */
-  #hasEnded = false;
+  /** Undefined: Node reads the connection. */
+  #native: { readonly batched: BatchedSocket; readonly records: TlsRecords } | undefined;
   #isHandedOver = false;
 
-  constructor({ batch, socket, handle, receive }: TlsReadingDependencies) {
+  constructor({ batching, socket, handle, receive }: TlsReadingDependencies) {
     this.socket = socket;
     this.#handle = handle;
-    this.#inbox = new Inbox((bytes) => {
-      if (!socket.destroyed) receive(bytes);
-    });
+    this.#inbox = new Inbox(socket, receive);
     const early = socket.read() as Buffer | null;
     if (early !== null) this.#inbox.add(early);
+    // In a batch, too, Node decrypts the records that it has read together with the end of the handshake.
     const readByStream = handle.onread;
-    handle.useUserBuffer(record);
+    handle.useUserBuffer(decrypted);
     handle.onread = () => {
       const count = binding?.streamBaseState[binding.kReadBytesOrError] ?? 0;
-      if (count > 0) this.#decrypted(count);
-      else if (this.#isGathering) this.#endLater();
+      if (count > 0) this.#decryptedByNode(copyToSlab(decrypted, 0, count));
       else readByStream.call(handle);
     };
-    this.#batched = batch?.add(socket, this);
-    if (this.#batched !== undefined) this.#takeDescriptor(this.#batched);
+    if (batching !== undefined) this.#joinBatch(batching, socket);
     this.resume();
+  }
+
+  get tlsRecords(): TlsRecords | undefined {
+    return this.#native?.records;
   }
 
   pause(): void {
@@ -91,14 +95,15 @@ class TlsReading implements Reading, BatchMember {
   }
 
   readNow(): Buffer | undefined {
-    const isConnected = this.#batched?.readNow() ?? true;
-    return this.#inbox.takeNow(isConnected && !this.#hasEnded);
+    const native = this.#native;
+    const isOpen = native === undefined || (native.batched.readNow() && !native.records.hasEnded());
+    return this.#inbox.takeNow(isOpen);
   }
 
   /** Gives the connection back to its stream. */
   handOver(): Socket {
     this.#isHandedOver = true;
-    this.#returnDescriptor();
+    this.#leaveBatch();
     // The stream has asked for bytes once, and does not ask again before it gets some.
     this.#start();
     this.socket.pause();
@@ -108,10 +113,20 @@ class TlsReading implements Reading, BatchMember {
   }
 
   keep(source: Buffer, start: number, end: number): void {
-    this.#isGathering = true;
-    this.#handle.receive(source.subarray(start, end));
-    this.#isGathering = false;
-    this.#keepGathered();
+    const records = this.#native?.records;
+    if (records === undefined) return;
+    try {
+      let count = records.decrypt(source, start, end, decrypted);
+      while (count > 0) {
+        this.#inbox.add(copyToSlab(decrypted, 0, count));
+        count = count < decrypted.length ? 0 : records.decrypt(source, end, end, decrypted);
+      }
+    } catch (error) {
+      this.socket.destroy(error as Error);
+      return;
+    }
+    // The requests that came before close_notify are answered first, as they are in plain text.
+    if (records.hasEnded()) setImmediate(endStream, this.socket);
   }
 
   deliver(): void {
@@ -119,64 +134,55 @@ class TlsReading implements Reading, BatchMember {
   }
 
   ended(error: Error | undefined): void {
-    if (error !== undefined) {
-      this.socket.destroy(error);
+    endStream(this.socket, error);
+  }
+
+  #decryptedByNode(bytes: Buffer): void {
+    if (this.#isHandedOver) {
+      this.#push(bytes);
       return;
     }
-    // libuv finds the end, too, and tells Node's TLS.
-    this.#returnDescriptor();
-    this.#start();
-  }
-
-  #decrypted(count: number): void {
-    if (this.#isGathering) {
-      if (gatheredBytes + count > gathered.length) this.#keepGathered();
-      gatheredBytes += record.copy(gathered, gatheredBytes, 0, count);
-    } else if (this.#isHandedOver) {
-      this.#push(copyToSlab(record, 0, count));
-    } else {
-      this.#inbox.add(copyToSlab(record, 0, count));
-      this.deliver();
-    }
-  }
-
-  #keepGathered(): void {
-    if (gatheredBytes > 0) this.#inbox.add(copyToSlab(gathered, 0, gatheredBytes));
-    gatheredBytes = 0;
-  }
-
-  /** The requests that came before the end are answered first, as they are in plain text. */
-  #endLater(): void {
-    this.#hasEnded = true;
-    setImmediate(endStream, this.socket);
+    this.#inbox.add(bytes);
+    this.#inbox.deliver();
   }
 
   #push(bytes: Buffer): void {
     if (!this.socket.push(bytes)) this.#stop();
   }
 
-  /** From now on libuv does not read the descriptor. */
-  #takeDescriptor({ leave }: BatchedSocket): void {
+  /** Takes the descriptor away from libuv, if the addon can read this connection. */
+  #joinBatch({ batch, TlsRecords }: TlsBatching, socket: TLSSocket): void {
+    const batched = batch.add(socket, this);
+    if (batched === undefined) return;
+    try {
+      const records = new TlsRecords(socket.getFinished() ?? nothing, descriptorOf(socket) ?? -1);
+      this.#native = { batched, records };
+    } catch {
+      batched.leave();
+      return;
+    }
     this.#handle.readStop();
     this.#handle.reading = true;
     // The TLS socket or the socket below it may be destroyed. Both ways lead here.
     const below = this.#handle._parent;
     const { close } = below;
     below.close = (closed) => {
-      leave();
+      this.#native?.batched.leave();
+      this.#native?.records.close();
       close.call(below, closed);
     };
   }
 
-  #returnDescriptor(): void {
-    if (this.#batched === undefined) return;
-    this.#batched.leave();
-    this.#batched = undefined;
+  #leaveBatch(): void {
+    if (this.#native === undefined) return;
+    this.#native.batched.leave();
+    this.#native.records.close();
+    this.#native = undefined;
     this.#handle.reading = false;
   }
 
   #start(): void {
-    if (this.#batched !== undefined) this.#batched.start();
+    if (this.#native !== undefined) this.#native.batched.start();
     else if (!this.socket.destroyed && !this.#handle.reading) {
       this.#handle.reading = true;
       this.#handle.readStart();
@@ -184,7 +190,7 @@ class TlsReading implements Reading, BatchMember {
   }
 
   #stop(): void {
-    if (this.#batched !== undefined) this.#batched.stop();
+    if (this.#native !== undefined) this.#native.batched.stop();
     else if (!this.socket.destroyed && this.#handle.reading) {
       this.#handle.reading = false;
       this.#handle.readStop();

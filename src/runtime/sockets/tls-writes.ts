@@ -1,15 +1,20 @@
 import type { Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
 import type { ConnectionWriter } from './direct-writes.ts';
+import type { Reading, TlsRecords } from './reading.ts';
 import { binding } from './stream-binding.ts';
 import { type TlsHandle, tlsHandleOf } from './tls-handle.ts';
 
+const nothing = Buffer.alloc(0);
+
+type Connection = Pick<Reading, 'socket' | 'tlsRecords'>;
+
 /**
- * Writes to a TLS connection. OpenSSL encrypts the bytes at once, but Node's handle takes one write in each turn of the event loop.
- * The next ones wait here.
+ * Writes to a TLS connection: through the addon as long as the kernel takes all bytes at once, and otherwise through Node's handle. That
+ * handle takes one write in each turn of the event loop. The next ones wait here.
  */
 export class TlsWriter implements ConnectionWriter {
-  readonly #socket: TLSSocket;
+  readonly #socket: Socket;
+  readonly #records: TlsRecords | undefined;
   readonly #handle: TlsHandle;
   readonly #drained: () => void;
   readonly #waiting: Uint8Array[] = [];
@@ -20,13 +25,14 @@ export class TlsWriter implements ConnectionWriter {
   #isEnding = false;
 
   /** Undefined: the connection must be written through its stream. @param drained see `SocketWriter` */
-  static for(socket: Socket, drained: () => void): TlsWriter | undefined {
-    const handle = tlsHandleOf(socket);
-    return handle && new TlsWriter(socket as TLSSocket, handle, drained);
+  static for(connection: Connection, drained: () => void): TlsWriter | undefined {
+    const handle = tlsHandleOf(connection.socket);
+    return handle && new TlsWriter(connection, handle, drained);
   }
 
-  private constructor(socket: TLSSocket, handle: TlsHandle, drained: () => void) {
-    this.#socket = socket;
+  private constructor(connection: Connection, handle: TlsHandle, drained: () => void) {
+    this.#socket = connection.socket;
+    this.#records = connection.tlsRecords;
     this.#handle = handle;
     this.#drained = drained;
   }
@@ -52,11 +58,13 @@ export class TlsWriter implements ConnectionWriter {
   }
 
   #send(bytes: Uint8Array): void {
-    if (binding === undefined) return;
+    const leftBytes = this.#records?.send(bytes) ?? -1;
+    if (leftBytes === 0 || binding === undefined) return;
     const request = new binding.WriteWrap();
     this.#isWriting = true;
     request.oncomplete = (status) => this.#written(status);
-    const failure = this.#handle.writeBuffer(request, bytes);
+    // An empty write sends the encrypted bytes that the addon has left.
+    const failure = this.#handle.writeBuffer(request, leftBytes > 0 ? nothing : bytes);
     if (failure !== 0) this.#socket.destroy(new Error(`write failed with ${failure}`));
     else if (this.#handle._parent.writeQueueSize > 0) this.#pendingBytes = bytes.length;
   }
