@@ -11,7 +11,6 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
-import { line, spread } from '../load/print.ts';
 import { daemonCommand, directoryUntilExit } from '../support/daemon.ts';
 import {
   lastingPort,
@@ -21,6 +20,7 @@ import {
 } from '../support/server-process.ts';
 import { numberSetting } from '../support/settings.ts';
 import { GoLoad, goLoadMissing } from './go-load.ts';
+import { line, spread } from './print-figures.ts';
 
 const rounds = numberSetting('ROUNDS', 10);
 const latencyMs = numberSetting('LATENCY_MS', 50);
