@@ -15,8 +15,8 @@ export const titles: Readonly<Record<Workload, string>> = {
 export const connectionCounts = [1, 16, 64, 256] as const;
 
 /** One workload with one number of connections. */
-export interface Cell {
-  readonly workload: Workload;
+export interface Cell<Name extends string = Workload> {
+  readonly workload: Name;
   readonly connections: number;
 }
 
@@ -61,6 +61,6 @@ export function targetOf(cell: Cell, conditions: Conditions): Target | undefined
 }
 
 /** The short name of a cell: `insert@64` */
-export function nameOf(cell: Cell): string {
+export function nameOf(cell: Cell<string>): string {
   return `${cell.workload}@${cell.connections}`;
 }

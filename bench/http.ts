@@ -1,71 +1,142 @@
 /**
- * HTTP beside dqlite's protocol, on the same three servers: the same insert and the same read by key, at 1 and 64 connections.
- * Usage: node --import=tsx bench/http.ts [--rounds N] [--seconds N]
+ * Reads by key over HTTP beside rqlite's default reads, with `wrk` as the client. All clusters run at the same time, and are measured one after the other.
+ * Usage: node --import=tsx bench/http.ts [--rounds N] [--seconds N] [--before CHECKOUT]
  */
-import { mkdirSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
-import { type Cell, nameOf } from './cells.ts';
+import { parseArgs, promisify } from 'node:util';
+import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
 import { ourKind } from './kinds.ts';
-import { buildGo, buildLoad, prepareTables, runLoad } from './load.ts';
+import { buildLoad, prepareTables } from './load.ts';
+import { processorUs } from './processes.ts';
 import { spreadOf } from './report.ts';
+import { rqlite } from './rqlite.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { number, table } from './table.ts';
-import { ThreeServers } from './three-servers.ts';
 
-const cells: readonly Cell[] = [
-  { workload: 'read', connections: 1 },
-  { workload: 'read', connections: 64 },
-  { workload: 'insert', connections: 1 },
-  { workload: 'insert', connections: 64 },
-];
+/** A way to read a row. `body` has `%d` in place of the key. */
+interface Way {
+  readonly name: string;
+  readonly cluster: RunningCluster;
+  readonly path: string;
+  readonly body: string;
+}
+
+const sql = '"SELECT text FROM data WHERE id = ?"';
+const plain = { path: '/bench', body: `{"sql":${sql},"args":[%d]}` };
+const pipeline = {
+  path: '/bench/v3/pipeline',
+  body: `{"requests":[{"type":"execute","stmt":{"sql":${sql},"args":[{"type":"integer","value":"%d"}]}},{"type":"close"}]}`,
+};
 /** A server in JavaScript gets faster during its first seconds. */
-const WARM_UP = 2;
+const WARM_UP_SECONDS = 4;
 
 const { values } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '7' },
+    rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: '2' },
+    before: { type: 'string' },
   },
 });
-const [rounds, ms] = [Number(values.rounds), Number(values.seconds) * 1000];
-const httpLoad = join(import.meta.dirname, 'bin/load-http');
-buildLoad();
-buildGo(httpLoad, ['-tags', 'http', '.']);
 const results = join(import.meta.dirname, 'results');
 mkdirSync(results, { recursive: true });
-const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, results);
-const servers = await ThreeServers.start(ourKind({}), surroundings);
-const rows: string[][] = [];
+buildLoad();
+const closers: (() => Promise<void>)[] = [];
 try {
-  await prepareTables(servers);
-  const measure = async (cell: Cell, program: string | undefined, forMs = ms) => {
-    const report = await runLoad(servers, cell, forMs, undefined, program);
-    const [error] = Object.keys(report.errors);
-    if (error !== undefined) throw new Error(`${nameOf(cell)}: ${error}`);
-    return report.operations / report.seconds;
-  };
-  for (const cell of cells) {
-    const figures: { wire: number; http: number }[] = [];
-    for (const program of [undefined, httpLoad]) await measure(cell, program, WARM_UP * ms);
-    for (let round = 0; round < rounds; round++) {
-      // What drifts on the machine hits both alike.
-      const wire = await measure(cell, undefined);
-      figures.push({ wire, http: await measure(cell, httpLoad) });
-    }
-    const ratio = spreadOf(figures.map(({ http, wire }) => http / wire));
-    rows.push([
-      cell.workload === 'read' ? 'point read' : cell.workload,
-      String(cell.connections),
-      number(spreadOf(figures.map(({ http }) => http)).median),
-      number(spreadOf(figures.map(({ wire }) => wire)).median),
-      `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}-${ratio.max.toFixed(2)})`,
-    ]);
+  const other = rqlite();
+  const ways: Way[] = [
+    { name: other.name, cluster: await start(other), path: '/db/query', body: `[[${sql}, %d]]` },
+  ];
+  for (const checkout of values.before === undefined ? [undefined] : [undefined, values.before]) {
+    const name = checkout === undefined ? 'dqlited' : 'dqlited before';
+    const cluster = await start(dqliteServers(name, ourKind({ checkout })));
+    ways.push({ name: `${name}, SQL`, cluster, ...plain });
+    ways.push({ name: `${name}, libSQL`, cluster, ...pipeline });
   }
+  for (const way of ways) {
+    await checkAnswer(way);
+    await measure(way, 64, WARM_UP_SECONDS);
+  }
+  const rows = [...(await compare(ways, 1)), ...(await compare(ways, 64))];
+  const head = ['', 'clients', 'reads /s', "leader's µs", `times ${other.name}`];
+  process.stdout.write(table([head, ...rows]));
 } finally {
-  await servers.stop();
-  await surroundings.close();
+  for (const close of closers.reverse()) await close();
 }
-process.stdout.write(
-  `${table([['operation', 'connections', 'HTTP /s', 'dqlite /s', 'ratio'], ...rows])}\n`,
-);
+
+async function start(contestant: Contestant): Promise<RunningCluster> {
+  const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, results);
+  closers.push(() => surroundings.close());
+  const cluster = await contestant.start(surroundings);
+  closers.push(() => cluster.stop());
+  await prepareTables(cluster, contestant.load);
+  return cluster;
+}
+
+/** `wrk` looks only at the status, which is also 200 for some errors. */
+async function checkAnswer({ body, cluster, name, path }: Way): Promise<void> {
+  const answer = await fetch(`http://${await cluster.leader()}${path}`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: body.replace('%d', '1'),
+  });
+  const text = await answer.text();
+  if (!text.includes('0123456789')) throw new Error(`${name} answers without the row: ${text}`);
+}
+
+/** A row of the table for each way. The ratios are to the first way in the same round. */
+async function compare(ways: readonly Way[], clients: number): Promise<string[][]> {
+  const all = ways.map((way) => ({ way, rounds: [] as Figures[] }));
+  for (let round = 0; round < Number(values.rounds); round++) {
+    for (const { rounds, way } of round % 2 === 0 ? all : all.toReversed()) {
+      rounds.push(await measure(way, clients, Number(values.seconds)));
+    }
+  }
+  return all.map(({ rounds, way }) => {
+    const ratios = rounds.map(
+      ({ perSecond }, i) => perSecond / (all[0]?.rounds[i]?.perSecond ?? 0),
+    );
+    const { max, median, min } = spreadOf(ratios);
+    return [
+      way.name,
+      String(clients),
+      number(spreadOf(rounds.map(({ perSecond }) => perSecond)).median),
+      number(spreadOf(rounds.map(({ leaderUs }) => leaderUs)).median),
+      `${median.toFixed(2)} (${min.toFixed(2)}-${max.toFixed(2)})`,
+    ];
+  });
+}
+
+interface Figures {
+  readonly perSecond: number;
+  /** The processor time of the leader for one read. */
+  readonly leaderUs: number;
+}
+
+async function measure(way: Way, clients: number, seconds: number): Promise<Figures> {
+  const { body, cluster, name, path } = way;
+  const script = join(results, 'wrk.lua');
+  writeFileSync(script, wrkScript(body));
+  const address = await cluster.leader();
+  const processId = cluster.servers[cluster.addresses.indexOf(address)]?.processId ?? 0;
+  const usedUs = processorUs(processId);
+  const args = ['-t1', `-c${clients}`, `-d${seconds}`, '-s', script, `http://${address}${path}`];
+  const { stdout } = await promisify(execFile)('wrk', args);
+  if (/Non-2xx|Socket errors/.test(stdout)) throw new Error(`${name}: ${stdout}`);
+  return {
+    perSecond: Number(/Requests\/sec: +(\S+)/.exec(stdout)?.[1]),
+    leaderUs: (processorUs(processId) - usedUs) / Number(/(\d+) requests in/.exec(stdout)?.[1]),
+  };
+}
+
+/** The requests for all keys are made before the clock runs. */
+function wrkScript(body: string): string {
+  return `local requests = {}
+function init()
+  local headers = { ["Content-Type"] = "application/json" }
+  for id = 1, 10000 do requests[id] = wrk.format("POST", nil, headers, string.format('${body}', id)) end
+end
+function request() return requests[math.random(#requests)] end
+`;
+}

@@ -61,7 +61,8 @@ export function ourKind({ archive, profile, checkout, certificates }: OurOptions
   };
 }
 
-function tlsFlags(certificates: string): string[] {
+/** The flags of servers and commands for the files in a directory: see `Kind`. */
+export function tlsFlags(certificates: string): string[] {
   const files = { cert: 'tls.crt', key: 'tls.key', ca: 'ca.crt' };
   return Object.entries(files).flatMap(([name, file]) => [
     `--tls-${name}`,

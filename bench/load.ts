@@ -11,6 +11,8 @@ export interface LoadReport {
   readonly operations: number;
   /** Successful operations that wrote. */
   readonly writes: number;
+  /** Attempts that lost against another transaction, and ran again. */
+  readonly conflicts: number;
   /** The latency of successful operations. */
   readonly p50Us: number;
   readonly p99Us: number;
@@ -58,6 +60,8 @@ export interface Target {
   readonly addresses: readonly string[];
   /** A directory with `tls.crt`, `tls.key` and `ca.crt`. Undefined: in plain text. */
   readonly certificates?: string | undefined;
+  /** Begins the transactions of bench/load/applications.go. Undefined: the usual statement of the server. */
+  readonly begin?: string | undefined;
 }
 
 /** Makes the tables. */
@@ -68,7 +72,7 @@ export async function prepareTables(target: Target, program = dqliteLoad): Promi
 /** Runs the load of one cell. @param onBegin called when all connections are open, before the first operation */
 export async function runLoad(
   target: Target,
-  cell: Cell,
+  cell: Cell<string>,
   durationMs: number,
   onBegin: () => void = () => {},
   program = dqliteLoad,
@@ -85,17 +89,22 @@ export async function runLoad(
   return JSON.parse(lines.at(-1) ?? '') as LoadReport;
 }
 
+/** The variables of a load program. */
+export function environmentFor({ begin = '', certificates = '' }: Target): NodeJS.ProcessEnv {
+  // biome-ignore lint/style/noProcessEnv: the program inherits the environment
+  return { ...process.env, LOAD_BEGIN: begin, LOAD_CERTIFICATES: certificates };
+}
+
 /** Returns the lines that the program printed; `onFirst` is called at the first one. */
 async function run(
   program: string,
   args: readonly string[],
-  { certificates = '' }: Target,
+  target: Target,
   onFirst: () => void,
 ): Promise<string[]> {
   const child = spawn(program, args, {
     stdio: ['ignore', 'pipe', 'inherit'],
-    // biome-ignore lint/style/noProcessEnv: the program inherits the environment
-    env: { ...process.env, LOAD_CERTIFICATES: certificates },
+    env: environmentFor(target),
   });
   const kill = (): void => void child.kill('SIGKILL');
   process.once('exit', kill);

@@ -76,6 +76,7 @@ async function run(
     fewest: Math.min(...counts),
     most: Math.max(...counts),
     errors: {},
+    conflicts: 0,
     inSecond: [],
     clientCpuUs: system + user,
   };

@@ -10,6 +10,7 @@ import { isolationParts, measureIsolation } from './isolation.ts';
 import { cKind, type Kind, ourKind } from './kinds.ts';
 import { buildLoad } from './load.ts';
 import { type Measuring, measureAll, measureInTurns, type Sample } from './measure.ts';
+import { questions } from './overview/questions.ts';
 import { measureOverview } from './overview/run.ts';
 import { pictureOf } from './picture.ts';
 import { perSecond, summarizeCells, titleOf } from './report.ts';
@@ -119,10 +120,17 @@ program
 program
   .command('overview')
   .description(
-    'measures dqlited beside C dqlite, rqlite and etcd, and writes docs/benchmarks.md: about 25 minutes',
+    'measures dqlited beside PostgreSQL, C dqlite, rqlite and etcd, and writes docs/benchmarks.md: about 25 minutes',
   )
   .option('--rounds <n>', 'how often each kind of server is measured', positive, 5)
   .option('--seconds <n>', 'how long each load runs', positive, 2)
+  .option('--warm-up-seconds <n>', 'how long each load runs on dqlited before', positive, 4)
+  .option(
+    '--rows <list>',
+    'the rows of the table',
+    (text) => text.split(','),
+    questions.map(({ name }) => name),
+  )
   .option('--megabytes <n>', 'the size of the SQLite file that is loaded', positive, 100)
   .option('--json <file>', 'the file for all answers', join(results, 'overview.json'))
   .option('--report <files...>', 'measure nothing, and make the page from these JSON files')

@@ -1,12 +1,14 @@
-//go:build !etcd && !http && !rqlite
+//go:build !etcd && !http && !postgres && !rqlite
 
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"os"
 
@@ -15,6 +17,19 @@ import (
 )
 
 const database = "bench"
+
+// Takes SQLite's write lock at once.
+const beginLocked = "BEGIN IMMEDIATE"
+
+// The variable LOAD_BEGIN names another statement that begins the transactions of applications.
+func init() {
+	dialect.begin = cmp.Or(os.Getenv("LOAD_BEGIN"), beginLocked)
+	dialect.isConflict = func(err error) bool {
+		var failure dqlite.Error
+		return errors.As(err, &failure) && failure.Code&0xff == dqlite.ErrBusy
+	}
+	workloads["family-locked"] = workload{workloads["family"].statements, func(s *session) error { return family(s, beginLocked) }}
+}
 
 func connectorTo(addresses []string) (driver.Connector, error) {
 	store := client.NewInmemNodeStore()
@@ -83,6 +98,10 @@ func prepare(connector driver.Connector) error {
 		{"CREATE TABLE log (id INTEGER PRIMARY KEY, text TEXT)", nil},
 		{"CREATE TABLE data (id INTEGER PRIMARY KEY, text TEXT)", nil},
 		{fill, []driver.Value{int64(dataRows), text}},
+		{"CREATE TABLE accounts (id INTEGER PRIMARY KEY, balance INTEGER, text TEXT)", nil},
+		{"INSERT INTO accounts SELECT id, 0, text FROM data", nil},
+		{"CREATE TABLE parents (id INTEGER PRIMARY KEY, text TEXT)", nil},
+		{"CREATE TABLE children (id INTEGER PRIMARY KEY, parent INTEGER REFERENCES parents, text TEXT)", nil},
 	}
 	for _, step := range steps {
 		if _, err := s.connection.ExecContext(ctx, step.statement, s.bind(step.parameters)); err != nil {

@@ -1,5 +1,5 @@
-// A load on a cluster: of dqlite servers through go-dqlite's driver (dqlite.go), or, built with the tag etcd, of etcd servers
-// (etcd.go). database/sql, whose own work would count as the servers', is left out.
+// A load on a cluster: of dqlite servers through go-dqlite's driver (dqlite.go), or, built with the tag etcd, postgres, rqlite or
+// http, of those servers.
 //
 //	load prepare ADDRESS[,ADDRESS...]
 //	load run ADDRESS[,ADDRESS...] WORKLOAD CONNECTIONS MILLISECONDS

@@ -18,6 +18,8 @@ type report struct {
 	Operations int `json:"operations"`
 	// Successful operations that wrote.
 	Writes int `json:"writes"`
+	// Attempts that lost against another transaction, and ran again.
+	Conflicts int `json:"conflicts"`
 	// The latency of successful operations.
 	P50 float64 `json:"p50Us"`
 	P99 float64 `json:"p99Us"`
@@ -40,10 +42,11 @@ type report struct {
 type tally struct {
 	latencies []time.Duration
 	// The last wait ends with the measurement.
-	waits    []time.Duration
-	writes   int
-	errors   map[string]int
-	inSecond []int
+	waits     []time.Duration
+	writes    int
+	conflicts int
+	errors    map[string]int
+	inSecond  []int
 }
 
 // The pause between two attempts to connect again.
@@ -84,9 +87,10 @@ func repeat(connector driver.Connector, work workload, s *session, begin, end ti
 	at := time.Now()
 	lastSuccess := at
 	for at.Before(end) {
-		s.writes = 0
+		s.writes, s.conflicts = 0, 0
 		err := work.operation(s)
 		now := time.Now()
+		result.conflicts += s.conflicts
 		if err == nil {
 			result.latencies = append(result.latencies, now.Sub(at))
 			result.writes += min(1, s.writes)
@@ -127,6 +131,7 @@ func summary(tallies []tally, taken time.Duration) report {
 		latencies = append(latencies, one.latencies...)
 		waits = append(waits, one.waits...)
 		result.Writes += one.writes
+		result.Conflicts += one.conflicts
 		result.Fewest = min(result.Fewest, len(one.latencies))
 		result.Most = max(result.Most, len(one.latencies))
 		for second, count := range one.inSecond {

@@ -32,6 +32,8 @@ type session struct {
 	columns    [2]driver.Value
 	// How many writes the current operation has made.
 	writes int
+	// How often the current operation has run again.
+	conflicts int
 }
 
 func dial(ctx context.Context, connector driver.Connector, work workload) (*session, error) {
@@ -41,7 +43,7 @@ func dial(ctx context.Context, connector driver.Connector, work workload) (*sess
 	}
 	s := &session{ctx: ctx, connection: opened.(connection), random: rand.New(rand.NewSource(rand.Int63()))}
 	for _, text := range work.statements {
-		prepared, err := s.connection.PrepareContext(ctx, text)
+		prepared, err := s.connection.PrepareContext(ctx, dialect.statement(text))
 		if err != nil {
 			_ = s.connection.Close()
 			return nil, err
@@ -53,6 +55,12 @@ func dial(ctx context.Context, connector driver.Connector, work workload) (*sess
 
 func (s *session) exec(prepared statement, parameters ...driver.Value) error {
 	_, err := prepared.ExecContext(s.ctx, s.bind(parameters))
+	return err
+}
+
+// control sends a statement that begins or ends a transaction.
+func (s *session) control(statement string) error {
+	_, err := s.connection.ExecContext(s.ctx, statement, nil)
 	return err
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The number of rows in the table `data`.
+// The number of rows in the tables `data` and `accounts`.
 const dataRows = 10_000
 
 // The number of rows that `range` reads.
@@ -38,6 +38,8 @@ var workloads = map[string]workload{
 	"read":        {[]string{readRow}, func(s *session) error { return read(s, s.statements[0], 1, dataRows) }},
 	"range":       {[]string{readRange}, func(s *session) error { return read(s, s.statements[0], rangeRows, dataRows-rangeRows) }},
 	"mix":         {[]string{readRow, updateRow}, mix},
+	"transfer":    {[]string{readBalance, changeBalance}, transfer},
+	"family":      {[]string{insertParent, insertChild}, func(s *session) error { return family(s, dialect.begin) }},
 }
 
 func insert(s *session) error {

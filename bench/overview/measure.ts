@@ -5,40 +5,63 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { startServer } from '../../test/support/server-process.ts';
 import { nameOf } from '../cells.ts';
 import type { Contestant, RunningCluster } from '../contestant.ts';
-import { dqliteLoad, type LoadReport, prepareTables, runLoad } from '../load.ts';
+import {
+  dqliteLoad,
+  environmentFor,
+  type LoadReport,
+  prepareTables,
+  runLoad,
+  type Target,
+} from '../load.ts';
 import type { Surroundings } from '../surroundings.ts';
-import { loads } from './questions.ts';
+import { type Load, loads } from './questions.ts';
 
 /** A contestant, and which questions of the overview it can answer. */
 export interface Entrant extends Contestant {
-  /** The server has transactions and updates. */
-  readonly isSql: boolean;
-  /** Another way into a server that takes part by itself: only its loads are measured. */
-  readonly isDoor: boolean;
+  readonly workloads: readonly Load['workload'][];
+  /** The server is dqlited. */
+  readonly isOurs?: boolean;
+  /** Memory, failover, restart and import are not measured. */
+  readonly hasOnlyLoads?: boolean;
 }
 
 export interface Measuring {
   readonly surroundings: Surroundings;
+  /** The names of the questions to ask. */
+  readonly rows: readonly string[];
   readonly seconds: number;
+  /** How long each load runs on dqlited before it is measured: servers run for months, and V8 compiles in the first seconds. */
+  readonly warmUpSeconds: number;
   /** An SQLite file to load. */
   readonly file: string;
   /** Called with each answer: the name of the question, and the figure in its unit. */
   readonly onAnswer: (question: string, figure: number) => void;
 }
 
-/** Servers run for months: their first seconds are not measured. */
-const WARM_UP = 2;
+/** Servers in C and Go only have to fill their caches. */
+const COMPILED_WARM_UP_SECONDS = 0.25;
 const SETTLE_MS = 1000;
 const ATTEMPTS = 3;
 
 /** Starts three servers, asks all questions that they can answer, and stops them. */
 export async function askAll(entrant: Entrant, measuring: Measuring): Promise<void> {
+  const asks = (row: string): boolean => !entrant.hasOnlyLoads && measuring.rows.includes(row);
   const cluster = await entrant.start(measuring.surroundings);
   try {
-    await pause(SETTLE_MS);
-    if (!entrant.isDoor) measuring.onAnswer('memory', idleMemory(cluster));
+    if (asks('memory')) {
+      await pause(SETTLE_MS);
+      measuring.onAnswer('memory', idleMemory(cluster));
+    }
     await askLoads(entrant, cluster, measuring);
-    if (!entrant.isDoor) await askEvents(entrant, cluster, measuring);
+    const { importFile, load = dqliteLoad } = entrant;
+    const { file, onAnswer } = measuring;
+    if (asks('failover')) onAnswer('failover', await failover(load, cluster));
+    // The dead leader is back after the restart.
+    if (asks('restart') || asks('import')) onAnswer('restart', await restart(load, cluster));
+    if (asks('import') && importFile !== undefined) {
+      const ms = await timeOf(() => importFile(cluster, file));
+      onAnswer('import', statSync(file).size / 1000 / ms);
+    }
   } finally {
     await cluster.stop();
   }
@@ -50,43 +73,47 @@ function idleMemory({ servers }: RunningCluster): number {
 }
 
 async function askLoads(
-  { isDoor, isSql, load }: Entrant,
+  { isOurs, load, name, workloads }: Entrant,
   cluster: RunningCluster,
-  { onAnswer, seconds }: Measuring,
+  { onAnswer, rows, seconds, warmUpSeconds }: Measuring,
 ): Promise<void> {
-  // A door to the same databases has no tables of its own.
-  await prepareTables(cluster, isDoor ? undefined : load);
-  const possible = loads.filter((cell) => isSql || !cell.isSql);
-  const run = (cell: (typeof loads)[number], forSeconds: number): Promise<LoadReport> =>
-    runLoad(cluster, cell, forSeconds * 1000, undefined, load);
-  for (const cell of possible) await run(cell, WARM_UP * seconds);
-  for (const cell of possible) {
+  // The load for HTTP makes no tables.
+  await prepareTables(cluster, isOurs ? dqliteLoad : load);
+  const { addresses, certificates } = cluster;
+  const target = { addresses, certificates, begin: isOurs ? 'BEGIN CONCURRENT' : undefined };
+  const wanted = loads.filter(
+    (cell) => workloads.includes(cell.workload) && rows.includes(nameOf(cell)),
+  );
+  const run = (cell: Load, forSeconds: number): Promise<LoadReport> =>
+    runLoad(target, cell, Math.round(forSeconds * 1000), undefined, load);
+  for (const cell of wanted) await run(cell, isOurs ? warmUpSeconds : COMPILED_WARM_UP_SECONDS);
+  for (const cell of wanted) {
     const report = await run(cell, seconds);
-    onAnswer(nameOf(cell), report.operations / report.seconds);
-    if (nameOf(cell) === 'insert@64' && !isDoor) onAnswer('wait', report.p99WaitUs / 1000);
+    const { conflicts, errors, operations } = report;
+    const row = nameOf(cell);
+    for (const [error, count] of Object.entries(errors)) {
+      process.stdout.write(`${name}, ${row}: ${count} times ${error}\n`);
+    }
+    if (operations === 0) continue;
+    onAnswer(row, operations / report.seconds);
+    if (row === 'insert@64') onAnswer('wait', report.p99WaitUs / 1000);
+    if (row === 'transfer@16') onAnswer('conflicts', (100 * conflicts) / (operations + conflicts));
   }
 }
 
-async function askEvents(
-  { importFile, load = dqliteLoad }: Entrant,
-  cluster: RunningCluster,
-  { file, onAnswer }: Measuring,
-): Promise<void> {
+async function failover(load: string, cluster: RunningCluster): Promise<number> {
   const leader = await cluster.leader();
-  const others = cluster.addresses.filter((address) => address !== leader);
-  const dead = cluster.addresses.indexOf(leader);
-  onAnswer(
-    'failover',
-    await untilWrite(load, others, async () => void (await cluster.servers[dead]?.kill())),
-  );
+  const addresses = cluster.addresses.filter((address) => address !== leader);
+  const dead = cluster.servers[cluster.addresses.indexOf(leader)];
+  const { certificates } = cluster;
+  return untilWrite(load, { addresses, certificates }, async () => dead?.kill());
+}
+
+async function restart(load: string, cluster: RunningCluster): Promise<number> {
   await Promise.all(cluster.servers.map((server) => server.kill()));
-  const restart = async (): Promise<void> => {
+  return untilWrite(load, cluster, async () => {
     cluster.servers.splice(0, 3, ...(await Promise.all(cluster.commands.map(startServer))));
-  };
-  onAnswer('restart', await untilWrite(load, cluster.addresses, restart));
-  if (importFile === undefined) return;
-  const ms = await timeOf(() => importFile(cluster, file));
-  onAnswer('import', statSync(file).size / 1000 / ms);
+  });
 }
 
 /** The milliseconds of the first attempt that succeeds. Soon after a restart the leader may change once more. */
@@ -106,10 +133,13 @@ async function timeOf(attempt: () => Promise<unknown>): Promise<number> {
 /** The milliseconds from the begin of an event to the first write that a client can make after it. */
 async function untilWrite(
   load: string,
-  addresses: readonly string[],
+  target: Target,
   event: () => Promise<void>,
 ): Promise<number> {
-  const client = spawn(load, ['first', addresses.join()], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const client = spawn(load, ['first', target.addresses.join()], {
+    env: environmentFor(target),
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
   const exited = once(client, 'exit');
   await once(client.stdout, 'data');
   const begin = performance.now();

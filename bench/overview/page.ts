@@ -26,9 +26,11 @@ export interface Results {
 /** How many times better the first server is than another one: above 1 it is faster, or needs less. */
 export function advantageOver(
   other: string,
-  { name, isMoreBetter }: Question,
+  { name, isMoreBetter, unit }: Question,
   { answers, servers: [ours] }: Results,
 ): Spread | undefined {
+  // A share may be zero.
+  if (unit === '%') return undefined;
   const of = (server: string | undefined) =>
     answers.filter((answer) => answer.server === server && answer.question === name);
   const ratios = of(ours).flatMap(({ figure, round }) => {
@@ -39,11 +41,14 @@ export function advantageOver(
   return ratios.length === 0 ? undefined : spreadOf(ratios);
 }
 
-export function roundsOf({ answers }: Results): number {
-  return new Set(answers.map(({ round }) => round)).size;
+/** The number of rounds. Runs that were merged may have given some rows more than others. */
+export function roundsOf({ answers, servers: [ours] }: Results): string {
+  const own = answers.filter(({ server }) => server === ours);
+  const counts = own.map(({ question }) => own.filter((one) => one.question === question).length);
+  return [...new Set([Math.min(...counts), Math.max(...counts)])].join(' to ');
 }
 
-/** The part of docs/benchmarks.md that a run of the overview replaces. */
+/** The section of docs/benchmarks.md that a run of the overview replaces. */
 export function overviewOf(results: Results): string {
   const { answers, date, doors, machine, seconds } = results;
   const servers = [...results.servers, ...doors];
@@ -61,18 +66,19 @@ export function overviewOf(results: Results): string {
     question.title,
     ...others.map((other) => textOf(advantageOver(other, question, results))),
   ]);
+  const hasFigures = (row: readonly string[]): boolean => row.slice(1).some((cell) => cell !== '');
   return `![How many times better ${ours} is than other servers, for each question](pictures/benchmarks.svg)
 
-Three servers of each kind with their defaults, on ${machine}, on ${date.slice(0, 10)}. Medians of ${roundsOf(results)} rounds, each load for ${seconds} s after a warm-up:
+Three servers of each kind, on ${machine}, on ${date.slice(0, 10)}. Medians of ${roundsOf(results)} rounds, each load for ${seconds} s after a warm-up:
 
-${table([['', ...servers], ...figures])}
+${table([['', ...servers], ...figures.filter(hasFigures)])}
 How many times better ${ours} was, with the lowest and the highest ratio of a round. Below 1 the other server was better:
 
-${table([['', ...others], ...ratios]).trimEnd()}`;
+${table([['', ...others], ...ratios.filter(hasFigures)]).trimEnd()}`;
 }
 
 /** The questions that the README repeats. */
-const headlines = ['insert@64', 'read@64', 'failover', 'memory'];
+const headlines = ['insert@64', 'read@64', 'transfer@64', 'failover', 'memory'];
 
 /** The table of the README: some rows of the overview in docs/benchmarks.md, without the other ways into our server. */
 export function headlineOf(page: string): string {
@@ -83,13 +89,12 @@ export function headlineOf(page: string): string {
       .slice(1, -1)
       .map((cell) => cell.trim()),
   );
-  const chosen = headlines.map((headline) => {
+  const chosen = headlines.flatMap((headline) => {
     const title = questions.find(({ name }) => name === headline)?.title;
     const row = rows.find(([first]) => first === title);
-    if (row === undefined) throw new Error(`the overview has no figures for ${headline}`);
-    return row;
+    return row === undefined ? [] : [row];
   });
-  const isShown = (_: string, at: number): boolean => !head[at]?.startsWith(`${head[1]} by `);
+  const isShown = (_: string, at: number): boolean => at < 2 || !head[at]?.startsWith('dqlited');
   return table([head, ...chosen].map((row) => row.filter(isShown))).trimEnd();
 }
 

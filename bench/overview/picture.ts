@@ -9,7 +9,7 @@ const BAR = 13;
 const GAP = 12;
 const BOTTOM = 30;
 /** Readable on white for people who see colours differently. */
-const colours = ['#d1885a', '#4a86c5', '#5a9e6f'];
+const colours = ['#8a6bb1', '#d1885a', '#4a86c5', '#5a9e6f'];
 
 /** A bar for each other server: how many times better the first server is. The scale is logarithmic. @returns an SVG document */
 export function pictureOf(results: Results): string {

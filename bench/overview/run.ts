@@ -8,19 +8,23 @@ import { TestAuthority } from '../../test/support/certificates.ts';
 import { program } from '../../test/support/daemon.ts';
 import { dqliteServers, type RunningCluster } from '../contestant.ts';
 import { etcd } from '../etcd.ts';
-import { cKind, ourKind } from '../kinds.ts';
+import { cKind, type OurOptions, ourKind, tlsFlags } from '../kinds.ts';
 import { buildGo, buildLoad } from '../load.ts';
+import { postgres } from '../postgres.ts';
 import { rqlite } from '../rqlite.ts';
 import { surroundingsFor } from '../surroundings.ts';
 import { number } from '../table.ts';
 import { askAll, type Entrant } from './measure.ts';
 import { type Answer, overviewOf, type Results } from './page.ts';
 import { pictureOf } from './picture.ts';
-import { questions } from './questions.ts';
+import { questions, workloadsOf } from './questions.ts';
 
 export interface OverviewOptions {
   readonly rounds: number;
   readonly seconds: number;
+  readonly warmUpSeconds: number;
+  /** The names of the questions. */
+  readonly rows: readonly string[];
   readonly megabytes: number;
   readonly json: string;
   readonly report?: readonly string[];
@@ -42,13 +46,17 @@ export async function measureOverview(options: OverviewOptions): Promise<void> {
   process.stdout.write('docs/benchmarks.md and docs/pictures/benchmarks.svg are new.\n');
 }
 
-async function measure({ megabytes, rounds, seconds }: OverviewOptions): Promise<Results> {
+async function measure(options: OverviewOptions): Promise<Results> {
+  const { megabytes, rounds, rows, seconds, warmUpSeconds } = options;
+  const names = questions.map(({ name }) => name);
+  const unknown = rows.find((row) => !names.includes(row));
+  if (unknown !== undefined) throw new Error(`no row ${unknown}: ${names.join(', ')}`);
   mkdirSync(results, { recursive: true });
   const folder = mkdtempSync(join(tmpdir(), 'dqlited-overview-'));
   const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, results);
   const answers: Answer[] = [];
   try {
-    const entrants = await allEntrants(folder);
+    const entrants = (await allEntrants(folder)).filter((entrant) => hasAnswers(entrant, rows));
     const file = sqliteFile(folder, megabytes);
     for (let round = 0; round < rounds; round++) {
       // Slow changes of the machine affect all alike.
@@ -58,18 +66,23 @@ async function measure({ megabytes, rounds, seconds }: OverviewOptions): Promise
           const unit = questions.find(({ name }) => name === question)?.unit;
           process.stdout.write(`${entrant.name}, ${question}: ${number(figure)} ${unit}\n`);
         };
-        await askAll(entrant, { surroundings, seconds, file, onAnswer });
+        await askAll(entrant, { surroundings, rows, seconds, warmUpSeconds, file, onAnswer });
       }
     }
     const machine = `${cpus().length} processors (${cpus()[0]?.model})`;
-    const namesOf = (areDoors: boolean): string[] =>
-      entrants.filter(({ isDoor }) => isDoor === areDoors).map(({ name }) => name);
-    const [servers, doors] = [namesOf(false), namesOf(true)];
+    const doors = entrants.filter((one) => one.isOurs && one.hasOnlyLoads).map(({ name }) => name);
+    const servers = entrants.map(({ name }) => name).filter((name) => !doors.includes(name));
     return { date: new Date().toISOString(), machine, seconds, servers, doors, answers };
   } finally {
     await surroundings.close();
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+function hasAnswers({ hasOnlyLoads, workloads }: Entrant, rows: readonly string[]): boolean {
+  return rows.some((row) =>
+    row.includes('@') ? workloads.some((name) => row.startsWith(`${name}@`)) : !hasOnlyLoads,
+  );
 }
 
 /** dqlited, the other ways into it, and all other servers that can run here. Prints why another one cannot. */
@@ -79,33 +92,44 @@ async function allEntrants(folder: string): Promise<Entrant[]> {
   buildGo(httpLoad, ['-tags', 'http', '.']);
   const authority = await TestAuthority.create(folder);
   const certificates = dirname((await authority.issue('server', true)).files.cert);
-  const plain = ourKind({});
-  const makers = {
+  const makers: Readonly<Record<string, () => Entrant>> = {
+    PostgreSQL: () => ({ ...postgres(), workloads: workloadsOf.sql, hasOnlyLoads: true }),
     'C dqlite': () => {
       const kind = cKind();
-      return { ...dqliteServers(kind.name.replace('C', 'C dqlite'), kind), isSql: true };
+      const name = kind.name.replace('C', 'C dqlite');
+      return { ...dqliteServers(name, kind), workloads: workloadsOf.sql };
     },
-    rqlite: () => ({ ...rqlite(), isSql: false }),
-    etcd: () => ({ ...etcd(), isSql: false }),
+    rqlite: () => ({ ...rqlite(), workloads: workloadsOf.keys }),
+    etcd: () => ({ ...etcd(), workloads: workloadsOf.keys }),
   };
   const others = Object.entries(makers).flatMap(([name, make]): Entrant[] => {
     try {
-      return [{ ...make(), isDoor: false }];
+      return [make()];
     } catch (error) {
       process.stdout.write(`skipped ${name}: ${(error as Error).message}\n`);
       return [];
     }
   });
+  const ours = (way: string, options: OurOptions): Entrant => ({
+    ...dqliteServers(`dqlited ${way}`, ourKind(options)),
+    isOurs: true,
+    workloads: workloadsOf.dqlited,
+  });
+  const door = { hasOnlyLoads: true, workloads: workloadsOf.keys };
   return [
-    { ...dqliteServers('dqlited', plain), importFile, isSql: true, isDoor: false },
+    { ...ours('with TLS', { certificates }), importFile },
     ...others,
-    { ...dqliteServers('dqlited by TLS', ourKind({ certificates })), isSql: true, isDoor: true },
-    { ...dqliteServers('dqlited by HTTP', plain), load: httpLoad, isSql: false, isDoor: true },
+    { ...ours('without TLS', {}), ...door },
+    { ...ours('by HTTP', {}), ...door, load: httpLoad },
   ];
 }
 
-async function importFile(cluster: RunningCluster, file: string): Promise<void> {
-  const args = ['import', '--servers', cluster.addresses.join(), 'imported', file];
+async function importFile(
+  { addresses, certificates }: RunningCluster,
+  file: string,
+): Promise<void> {
+  const tls = certificates === undefined ? [] : tlsFlags(certificates);
+  const args = ['import', '--servers', addresses.join(), ...tls, 'imported', file];
   await promisify(execFile)(program, args);
 }
 
@@ -123,14 +147,16 @@ function sqliteFile(folder: string, megabytes: number): string {
 
 /** Joins several runs. Their rounds get new numbers, so that no two have the same. */
 function merge(files: readonly string[]): Results {
-  const parts = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results);
-  const [first] = parts;
+  const runs = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results);
+  const [first] = runs;
   if (first === undefined) throw new Error('--report needs files');
   let offset = 0;
-  const answers = parts.flatMap((part) => {
-    const numbered = part.answers.map((answer) => ({ ...answer, round: answer.round + offset }));
+  const answers = runs.flatMap((run) => {
+    const numbered = run.answers.map((answer) => ({ ...answer, round: answer.round + offset }));
     offset = Math.max(...numbered.map(({ round }) => round)) + 1;
     return numbered;
   });
-  return { ...first, answers };
+  const servers = [...new Set(runs.flatMap((run) => run.servers))];
+  const doors = [...new Set(runs.flatMap((run) => run.doors))];
+  return { ...first, servers, doors, answers };
 }

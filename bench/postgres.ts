@@ -1,0 +1,92 @@
+import { execFileSync } from 'node:child_process';
+import { chmodSync, existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { type ServerCommand, startServer } from '../test/support/server-process.ts';
+import { until } from '../test/support/until.ts';
+import { type Contestant, type Member, type RunningCluster, threeMembers } from './contestant.ts';
+import { buildGo } from './load.ts';
+
+const load = join(import.meta.dirname, 'bin/load-postgres');
+/** Debian's packages have a folder here for each version. */
+const VERSIONS = '/usr/lib/postgresql';
+
+/** A commit is on the disks of two servers of three, as with Raft. */
+const settings = [
+  'synchronous_standby_names=ANY 1 (*)',
+  'listen_addresses=127.0.0.1',
+  'unix_socket_directories=',
+  'shared_buffers=512MB',
+];
+
+/** PostgreSQL refuses to run as root. */
+const isRoot = process.getuid?.() === 0;
+const asOwner = isRoot ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups'] : [];
+
+/** A primary and two synchronous standbys of the newest PostgreSQL that is installed. @throws Error when there is none */
+export function postgres(): Contestant {
+  const version = Math.max(...(existsSync(VERSIONS) ? readdirSync(VERSIONS) : []).map(Number));
+  const programs = join(VERSIONS, String(version), 'bin');
+  if (!existsSync(join(programs, 'initdb'))) throw new Error('run: apt install postgresql');
+  buildGo(load, ['-modfile=postgres.mod', '-tags', 'postgres', '.']);
+  return {
+    name: `PostgreSQL ${version}`,
+    load,
+    start: async (surroundings) => startCluster(programs, await threeMembers(surroundings)),
+  };
+}
+
+async function startCluster(programs: string, members: readonly Member[]): Promise<RunningCluster> {
+  const run = (program: string, ...args: string[]): string =>
+    execFileSync('env', [...asOwner, join(programs, program), ...args], {
+      cwd: '/',
+      encoding: 'utf8',
+      stdio: 'pipe',
+    });
+  const addresses = members.map(({ port }) => `127.0.0.1:${port}`);
+  const [primary = ''] = addresses;
+  const url = `postgres://bench@${primary}/postgres`;
+  const commands = members.map((member) => commandOf(programs, member));
+  const servers: RunningCluster['servers'] = [];
+  const stop = async (): Promise<void> =>
+    void (await Promise.all(servers.map((one) => one.stop())));
+  const hasStandbys = (count: number): boolean => {
+    const sql = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'";
+    try {
+      return Number(run('psql', '-Atc', sql, url)) === count;
+    } catch {
+      return false;
+    }
+  };
+  try {
+    for (const [standbys, { directory }] of members.entries()) {
+      if (isRoot) giveToPostgres(directory);
+      chmodSync(directory, 0o700);
+      if (standbys === 0)
+        run('initdb', '--no-sync', '--auth=trust', '--locale=C', '-U', 'bench', directory);
+      else run('pg_basebackup', '--checkpoint=fast', '-R', '-d', url, '-D', directory);
+      servers.push(await startServer(commands[standbys] as ServerCommand));
+      await until(
+        () => hasStandbys(standbys),
+        () => `PostgreSQL does not start: ${servers.at(-1)?.log()}`,
+      );
+    }
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return { addresses, commands, servers, leader: async () => primary, stop };
+}
+
+function giveToPostgres(directory: string): void {
+  // The temporary folder of the benchmark is closed to other users.
+  chmodSync(join(directory, '../..'), 0o711);
+  execFileSync('chown', ['postgres:', directory]);
+}
+
+function commandOf(programs: string, { directory, port }: Member): ServerCommand {
+  const options = [...settings, `port=${port}`].flatMap((setting) => ['-c', setting]);
+  const server = [...asOwner, join(programs, 'postgres'), '-D', directory, ...options];
+  // PostgreSQL prints nothing to stdout.
+  const args = ['-c', 'cd /; echo started; exec "$@"', 'sh', ...server];
+  return { command: 'sh', args, port, ready: 'started' };
+}
