@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { printDocuments, replaced } from '../../scripts/docs.ts';
 import { TestAuthority } from '../../test/support/certificates.ts';
 import { program } from '../../test/support/daemon.ts';
-import { dqliteServers, type RunningCluster } from '../contestant.ts';
+import { type Contestant, dqliteServers, type RunningCluster } from '../contestant.ts';
 import { etcd } from '../etcd.ts';
 import { cKind, type OurOptions, ourKind, tlsFlags } from '../kinds.ts';
 import { buildGo, buildLoad } from '../load.ts';
@@ -56,7 +56,7 @@ async function measure(options: OverviewOptions): Promise<Results> {
   const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, results);
   const answers: Answer[] = [];
   try {
-    const entrants = (await allEntrants(folder)).filter((entrant) => hasAnswers(entrant, rows));
+    const entrants = await allEntrants(folder, rows);
     const file = sqliteFile(folder, megabytes);
     for (let round = 0; round < rounds; round++) {
       // Slow changes of the machine affect all alike.
@@ -79,34 +79,32 @@ async function measure(options: OverviewOptions): Promise<Results> {
   }
 }
 
-function hasAnswers({ hasOnlyLoads, workloads }: Entrant, rows: readonly string[]): boolean {
-  return rows.some((row) =>
-    row.includes('@') ? workloads.some((name) => row.startsWith(`${name}@`)) : !hasOnlyLoads,
-  );
-}
-
-/** dqlited, the other ways into it, and all other servers that can run here. Prints why another one cannot. */
-async function allEntrants(folder: string): Promise<Entrant[]> {
+/** dqlited, the other ways into it, and all other servers that can run here and have answers for these rows. Prints why another one cannot. */
+async function allEntrants(folder: string, rows: readonly string[]): Promise<Entrant[]> {
   buildLoad();
   const httpLoad = join(root, 'bench/bin/load-http');
   buildGo(httpLoad, ['-tags', 'http', '.']);
   const authority = await TestAuthority.create(folder);
   const certificates = dirname((await authority.issue('server', true)).files.cert);
-  const makers: Readonly<Record<string, () => Entrant>> = {
-    PostgreSQL: () => ({ ...postgres(), workloads: workloadsOf.sql, hasOnlyLoads: true }),
-    'C dqlite': () => {
-      const kind = cKind();
-      const name = kind.name.replace('C', 'C dqlite');
-      return { ...dqliteServers(name, kind), workloads: workloadsOf.sql };
-    },
-    rqlite: () => ({ ...rqlite(), workloads: workloadsOf.keys }),
-    etcd: () => ({ ...etcd(), workloads: workloadsOf.keys }),
+  const cDqlite = (): Contestant => {
+    const kind = cKind();
+    return dqliteServers(kind.name.replace('C', 'C dqlite'), kind);
   };
-  const others = Object.entries(makers).flatMap(([name, make]): Entrant[] => {
+  const makers = [
+    { title: 'PostgreSQL', make: postgres, workloads: workloadsOf.sql, hasOnlyLoads: true },
+    { title: 'C dqlite', make: cDqlite, workloads: workloadsOf.sql },
+    { title: 'rqlite', make: rqlite, workloads: workloadsOf.keys },
+    { title: 'etcd', make: etcd, workloads: workloadsOf.keys },
+  ];
+  const isAsked = ({ hasOnlyLoads, workloads }: Omit<Entrant, keyof Contestant>): boolean =>
+    rows.some((row) =>
+      row.includes('@') ? workloads.some((name) => row.startsWith(`${name}@`)) : !hasOnlyLoads,
+    );
+  const others = makers.filter(isAsked).flatMap(({ make, title, ...abilities }): Entrant[] => {
     try {
-      return [make()];
+      return [{ ...make(), ...abilities }];
     } catch (error) {
-      process.stdout.write(`skipped ${name}: ${(error as Error).message}\n`);
+      process.stdout.write(`skipped ${title}: ${(error as Error).message}\n`);
       return [];
     }
   });
@@ -121,7 +119,7 @@ async function allEntrants(folder: string): Promise<Entrant[]> {
     ...others,
     { ...ours('without TLS', {}), ...door },
     { ...ours('by HTTP', {}), ...door, load: httpLoad },
-  ];
+  ].filter(isAsked);
 }
 
 async function importFile(
