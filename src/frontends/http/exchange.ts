@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import { type Text, writeText } from '../../formats/long-text.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { giveWay } from '../../runtime/slices/time-slice.ts';
@@ -7,6 +7,7 @@ import { parseJson } from './body/json.ts';
 import { readBody } from './body/read-body.ts';
 import type { HeldMemory } from './held-memory.ts';
 import type { Sender } from './login.ts';
+import type { SafeResponse } from './safe-response.ts';
 import { endTogether } from './together.ts';
 import { untilRead } from './until-read.ts';
 
@@ -21,7 +22,7 @@ const shortBody = { bytes: 64 * 1024, setting: 'this route' };
 /** One request and its answer, as handlers of routes use them. */
 export class Exchange {
   readonly request: IncomingMessage;
-  readonly response: ServerResponse;
+  readonly response: SafeResponse;
   /** The segments of the path that the route names. */
   readonly names: Names;
   /** The name and the rights of the client. */

@@ -55,7 +55,7 @@ interface Connection {
 /** The HTTP server. It does not listen: it gets its sockets from others. */
 export class HttpServer {
   readonly #deps: HttpServerDependencies;
-  readonly #server: Server;
+  readonly #server: Server<typeof IncomingMessage, typeof SafeResponse>;
   readonly #router: Router;
   readonly #upgrades: Router<UpgradeRoute>;
   readonly #connections = new Map<Socket, Connection>();
@@ -109,7 +109,7 @@ export class HttpServer {
     for (const socket of this.#connections.keys()) socket.end();
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #serve(request: IncomingMessage, response: SafeResponse): Promise<void> {
     const connection = this.#track(request, response);
     const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES);
     try {

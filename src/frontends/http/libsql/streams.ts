@@ -95,13 +95,15 @@ export class Streams {
 
   /**
    * Keeps a stream for the next request, which must bring the baton. Returns it; null when the stream is closed.
+   * @param known the id, if the stream has one already
    * @param given the baton, if the client has it already
    */
-  keep(stream: Stream, id = this.newId(), given?: string): string | null {
+  keep(stream: Stream, known?: string, given?: string): string | null {
     if (stream.closed || stream.session.lost) {
       closeStream(stream);
       return null;
     }
+    const id = known ?? this.newId();
     const baton = given ?? this.batonOf(stream, id);
     this.#waiting.set(id, { stream, since: performance.now() });
     if (baton !== id) this.#spare.add(id);

@@ -1,8 +1,8 @@
-import type { ServerResponse } from 'node:http';
 import { PIECE_LENGTH, type Text } from '../../../formats/long-text.ts';
 import type { RowTarget } from '../../../formats/row-printers.ts';
 import { byteOrderMark } from '../../../formats/spreadsheet.ts';
 import { giveWay, STEP_WORK } from '../../../runtime/slices/time-slice.ts';
+import type { Exchange } from '../exchange.ts';
 import type { AnswerSize } from '../sql/answer-size.ts';
 import { untilRead } from '../until-read.ts';
 
@@ -90,19 +90,19 @@ const HELD_LENGTH = 64 * 1024;
 /** Sends a result while it is made. */
 export class SentText implements ResultTarget {
   readonly isTerminal = false;
-  readonly #response: ServerResponse;
+  readonly #exchange: Exchange;
   readonly #type: string;
   #held = '';
 
   /** @param type of the content */
-  constructor(response: ServerResponse, type: string) {
-    this.#response = response;
+  constructor(exchange: Exchange, type: string) {
+    this.#exchange = exchange;
     this.#type = type;
   }
 
   async write(text: string): Promise<void> {
     this.#held += text;
-    if (this.#held.length > HELD_LENGTH && !this.#send()) await untilRead(this.#response);
+    if (this.#held.length > HELD_LENGTH && !this.#send()) await untilRead(this.#exchange.response);
     const pause = giveWay(WRITE_WORK + text.length);
     if (pause !== undefined) await pause;
   }
@@ -113,19 +113,20 @@ export class SentText implements ResultTarget {
 
   restart(): boolean {
     this.#held = '';
-    return !this.#response.headersSent;
+    return !this.#exchange.response.headersSent;
   }
 
   end(): void {
-    this.#send();
-    this.#response.end();
+    if (this.#exchange.response.headersSent) this.#exchange.response.end(this.#held);
+    else this.#exchange.send(this.#held, this.#type);
   }
 
   /** False: the client reads too slowly. */
   #send(): boolean {
     const text = this.#held;
     this.#held = '';
-    if (!this.#response.headersSent) this.#response.writeHead(200, { 'content-type': this.#type });
-    return text === '' || this.#response.write(text);
+    const { response } = this.#exchange;
+    if (!response.headersSent) response.writeHead(200, { 'content-type': this.#type });
+    return response.write(text);
   }
 }

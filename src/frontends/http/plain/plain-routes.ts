@@ -45,7 +45,7 @@ async function answerSql(exchange: Exchange, deps: PlainDependencies): Promise<v
   const request = { session, statements, format, size };
   try {
     if (statements.count === 1) {
-      const answer = new SentText(response, contentTypes[format]);
+      const answer = new SentText(exchange, contentTypes[format]);
       await whileConnected(exchange, session, () => runOne(request, answer));
       tellSeen(response, session);
       answer.end();

@@ -1,10 +1,10 @@
-import type { ServerResponse } from 'node:http';
 import type { Index } from '../../../base/ids.ts';
 import { parseTime } from '../../../base/quantities.ts';
 import { type Freshness, newest } from '../../../gateway/ports/freshness.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
+import type { SafeResponse } from '../safe-response.ts';
 
 /** An answer names the newest entry that it has seen. The client may send the header back with a later request. */
 export const seenHeader = 'dqlited-seen';
@@ -29,8 +29,8 @@ export function acceptedBy({ query, request }: Pick<Exchange, 'query' | 'request
 }
 
 /** Tells the client what it has seen, unless some of the answer has left before its end. */
-export function tellSeen(response: ServerResponse, { seen }: ClientSession): void {
-  if (!response.headersSent && seen > 0) response.setHeader(seenHeader, String(seen));
+export function tellSeen(response: SafeResponse, { seen }: ClientSession): void {
+  if (!response.headersSent && seen > 0) response.addHeader(seenHeader, String(seen));
 }
 
 function durationMs(text: string): number {

@@ -6,6 +6,7 @@ import type { ClientMemory } from '../../../../gateway/sessions/client-memory.ts
 import { giveWay, STEP_WORK } from '../../../../runtime/slices/time-slice.ts';
 import { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
+import { startTogether } from '../../together.ts';
 import type { Upgraded } from '../../upgrade.ts';
 
 /** Why a WebSocket is closed. */
@@ -173,6 +174,8 @@ export class MessageSocket implements Upgraded {
       this.fail(error);
       return;
     }
+    // Only a message without others before it waits for those of other clients.
+    if (this.#pending === 0) this.#reading = new Promise(startTogether);
     this.#pending++;
     this.#regulate();
     const read = this.#reading

@@ -27,7 +27,7 @@ export class QueuedStream {
   run<T>(identity: Identity, work: () => Promise<T> | T): Promise<T> {
     // Requests that were sent without waiting are like one pipeline: after a BEGIN that found no leader, none of them may run.
     const hasHeardAll = this.#queued === 0;
-    return this.#inTurn(() => {
+    return this.#enqueue(() => {
       if (hasHeardAll) this.session.beginRequest(this.#accepted);
       this.#changeTo(identity);
       return work();
@@ -60,7 +60,7 @@ export class QueuedStream {
   /** Rolls back an open transaction, after all earlier requests. */
   close(): Promise<void> {
     void this.closeCursor();
-    return this.#inTurn(() => this.session.close());
+    return this.#enqueue(() => this.session.close());
   }
 
   /** The client has left. */
@@ -83,7 +83,7 @@ export class QueuedStream {
     session.changeIdentity(identity);
   }
 
-  #inTurn<T>(work: () => Promise<T> | T): Promise<T> {
+  #enqueue<T>(work: () => Promise<T> | T): Promise<T> {
     this.#queued++;
     const result = this.#last.then(work).finally(() => this.#queued--);
     this.#last = result.catch(() => {});
