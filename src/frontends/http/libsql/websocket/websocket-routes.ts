@@ -1,5 +1,6 @@
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
+import type { BusyPoll } from '../../../dqlite/busy-poll.ts';
 import { malformed } from '../../http-error.ts';
 import { acceptedBy } from '../../sql/accepted-age.ts';
 import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
@@ -11,7 +12,11 @@ import { MessageSocket } from './message-socket.ts';
 const protocols = ['hrana3', 'hrana2', 'hrana1'];
 
 /** libSQL's protocol over WebSockets, with JSON, at the URL of each database. */
-export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): readonly UpgradeRoute[] {
+export function webSocketRoutes(
+  deps: LibsqlDependencies,
+  busyPoll: BusyPoll,
+  logger: Logger,
+): readonly UpgradeRoute[] {
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
@@ -34,7 +39,7 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
     server.handleUpgrade(request, socket, head, (webSocket: WebSocket) => {
       const memory = deps.gateway.shared.clientMemory;
       messages = new MessageSocket(
-        { webSocket, socket, memory, logger },
+        { webSocket, socket, memory, busyPoll, logger },
         (own) => new HranaConnection(own, { database, accepted, logIn }, deps),
       );
     });
