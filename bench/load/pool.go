@@ -1,4 +1,4 @@
-//go:build !etcd && !http && !rqlite
+//go:build !etcd && !http && !postgres && !rqlite
 
 package main
 
