@@ -40,7 +40,12 @@ export const questions: readonly Question[] = [
   ...loads.map((load): Question => {
     return { name: nameOf(load), title: load.title, unit: '/s', isMoreBetter: true };
   }),
-  { name: 'conflicts', title: 'conflicts of transfers, 16 clients', unit: '%', isMoreBetter: false },
+  {
+    name: 'conflicts',
+    title: 'conflicts of transfers, 16 clients',
+    unit: '%',
+    isMoreBetter: false,
+  },
   {
     name: 'wait',
     title: 'slowest of 100 writes, 64 clients',
