@@ -6,8 +6,9 @@ import { problemOfSetting, withDefaults } from '../protocol/database-settings.ts
 import { nameOfText } from '../protocol/kinds.ts';
 import { type ListedDatabase, listDatabases } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
+import { withoutLog } from './dump.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
-import { loadFile } from './load.ts';
+import { type LoadedFile, loadFile } from './load.ts';
 import { integerOf, LockedDatabase } from './locked-database.ts';
 
 /** Gets the bytes that are copied, and those of the whole database. */
@@ -82,6 +83,27 @@ export class Databases {
     const settings = await askForSettings(this.#leader, database, { name, value });
     if (settings === undefined) throw doesNotExist(database);
     return settings;
+  }
+
+  /** The bytes of an SQLite file with every write that was acknowledged before. */
+  async *file(name: string): AsyncGenerator<Buffer> {
+    await this.#existing(name);
+    const dumps = await this.#leader.repeating(() => this.#leader.openDumps());
+    try {
+      yield* withoutLog(await dumps.image(nameOfText(name)));
+    } finally {
+      dumps.close();
+    }
+  }
+
+  /** Makes a file the content of a database. @param onlyNew a database that exists is refused */
+  async load(name: string, file: LoadedFile, onlyNew: boolean): Promise<void> {
+    const target = { leader: this.#leader, database: name, onlyNew, onProgress: () => {} };
+    try {
+      await this.#leader.repeating(() => loadFile(file, target));
+    } catch (error) {
+      throw explainedForNew(name, error);
+    }
   }
 
   /** Makes a new database with every write that was acknowledged before. */
@@ -182,9 +204,7 @@ export class Databases {
       );
       return content;
     } catch (error) {
-      const exists =
-        error instanceof ClientError && error.message === errorTable.databaseExists.message;
-      throw exists ? existsAlready(to) : error;
+      throw explainedForNew(to, error);
     } finally {
       dumps.close();
     }
@@ -244,4 +264,10 @@ async function* wholePages(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer
     bytes -= whole;
   }
   if (bytes > 0) yield Buffer.concat(held);
+}
+
+function explainedForNew(name: string, error: unknown): unknown {
+  const exists =
+    error instanceof ClientError && error.message === errorTable.databaseExists.message;
+  return exists ? existsAlready(name) : error;
 }

@@ -162,3 +162,24 @@ export class DumpConnection {
     this.#socket.write(writer.takeBytes());
   }
 }
+
+/** Bytes 18 and 19 of a database file tell its journal mode: 1 is a rollback journal, 2 is a write-ahead log. */
+const VERSIONS_OFFSET = 18;
+
+/** The bytes of the database file. Changes the journal mode to a rollback journal, so that no `-wal` file is needed. */
+export async function* withoutLog({ chunks }: DumpedImage): AsyncGenerator<Buffer> {
+  let offset = 0;
+  for await (const chunk of chunks) {
+    yield offset <= VERSIONS_OFFSET + 1 ? withRollbackJournal(chunk, offset) : chunk;
+    offset += chunk.length;
+  }
+}
+
+/** Changes the bytes that tell the journal mode, if they are in this chunk. */
+function withRollbackJournal(chunk: Buffer, offset: number): Buffer {
+  const copy = Buffer.from(chunk);
+  for (const at of [VERSIONS_OFFSET - offset, VERSIONS_OFFSET + 1 - offset]) {
+    if (at >= 0 && at < copy.length) copy[at] = 1;
+  }
+  return copy;
+}

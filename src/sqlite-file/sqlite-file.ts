@@ -20,6 +20,8 @@ const PART_PAGES = 256;
 
 /** How a file is examined. */
 export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
+  /** What messages call the file, instead of its path. */
+  readonly name?: string;
   readonly signal: AbortSignal | undefined;
 };
 
@@ -36,11 +38,11 @@ export interface SqliteFile extends LoadedFile {
  * @throws UsageError when there is no such file, or it is no database; Failure when it is damaged
  */
 export async function withSqliteFile<T>(
-  name: string,
-  { force, isQuick, signal }: SqliteFileOptions,
+  given: string,
+  { force, isQuick, name = given, signal }: SqliteFileOptions,
   work: (file: SqliteFile) => Promise<T>,
 ): Promise<T> {
-  const path = await regularFile(name);
+  const path = await regularFile(given);
   const before = await stateOf(path);
   const refuseChanges = async (): Promise<void> => {
     if (isDeepStrictEqual(await stateOf(path), before)) return;

@@ -112,6 +112,12 @@ t.test('users of HTTP log in, and have their rights on every server', async (t) 
   const seen = (login: string) => ask(leader.port, { login }, '/api/databases');
   t.match(await seen('boss:let me do'), /^200 .*"payroll"/);
   t.notMatch(await seen('grafana:let me see'), /payroll/);
+  t.match(await seen('boss:let me do'), /"mayWrite":true/);
+  t.match(await seen('grafana:let me see'), /^200 \[\{"name":"shop".*"mayWrite":false\}\]/);
+  const download = (name: string) =>
+    ask(follower.port, { login: 'grafana:let me see' }, `/v1/namespaces/${name}/file`);
+  t.match(await download('shop'), /^200 SQLite format 3/);
+  t.match(await download('payroll'), /^403 /);
   t.match(await ask(leader.port, { login: 'grafana:let me see' }, '/api/log'), /^403 /);
 
   const lines = (leader.log() + follower.log()).split('\n');

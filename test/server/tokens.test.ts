@@ -60,7 +60,7 @@ t.test('every route answers each kind of token as it should', async (t) => {
   let written = 0;
   for (const server of [leader, follower]) {
     for (const { method, path, needs } of allRoutes()) {
-      const url = `http://${server.address}${path.replace(':database', 'app').replace(/:\w+/g, '2')}`;
+      const url = `http://${server.address}${path.replace(/:database|:name(?=\/file)/, 'app').replace(/:\w+/g, '2')}`;
       const headers = { 'x-namespace': 'default' };
       const runsSql = bodyFor(method, path, '') !== undefined;
       const outcome = async (token: string | undefined): Promise<string> => {
@@ -83,7 +83,8 @@ t.test('every route answers each kind of token as it should', async (t) => {
       else if (isOpen.test(path)) wanted = /^(no data|names)(,(no data|names)){5}$/;
       else if (runsSql) wanted = /401,401,401,403,reads,writes/;
       else if (path.endsWith('/live')) wanted = /401,401,401,403,no data,no data/;
-      else if (path.endsWith('/dump')) wanted = /401,401,401,403,reads,reads/;
+      else if (method === 'GET' && /\/(dump|file)$/.test(path))
+        wanted = /401,401,401,403,reads,reads/;
       else if (method !== 'GET' || /log|settings/.test(path)) wanted = /401,401,401,403,403,403/;
       t.match(got.join(), wanted, `${method} ${path}`);
     }

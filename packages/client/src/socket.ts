@@ -26,7 +26,8 @@ export interface Dial {
 /** A user of the servers, and his password. With an empty name the password is a signed token. A server needs none to act for a user. */
 export type Login =
   | { readonly user: string; readonly password: string }
-  | { readonly kind: 'actFor'; readonly user: string };
+  | { readonly kind: 'actFor'; readonly user: string }
+  | { readonly kind: 'actForToken'; readonly grant: string };
 
 /** Connects with `dial`, and logs in. */
 export function dialWithLogin(dial: Dial, login: Login): Dial {

@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import { signalOf } from '../../../packages/client/src/deadline.ts';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { listDatabases } from '../../admin/database-list.ts';
-import { DumpConnection, type DumpedImage } from '../../admin/dump.ts';
+import { DumpConnection, type DumpedImage, withoutLog } from '../../admin/dump.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, isExpected, UsageError } from '../../base/errors.ts';
 import { placeSqliteFile, targetOf } from '../../operations/offline/whole-file.ts';
@@ -24,8 +24,6 @@ interface DumpOptions extends ServersOptions {
 }
 
 const TIMEOUT_MS = 600_000;
-/** Bytes 18 and 19 of a database file tell its journal mode: 1 is a rollback journal, 2 is a write-ahead log. */
-const VERSIONS_OFFSET = 18;
 /** File systems allow 255 bytes, and SQLite needs room for `.db-journal`. */
 const MAX_FILE_NAME_BYTES = 244;
 
@@ -177,24 +175,6 @@ class DumpSource {
     if (this.#from === undefined) return this.#leader.openDumps();
     return DumpConnection.open(this.#from, signal, dial);
   }
-}
-
-/** The bytes of the database file. Changes the journal mode to a rollback journal, so that no `-wal` file is needed. */
-async function* withoutLog({ chunks }: DumpedImage): AsyncGenerator<Buffer> {
-  let offset = 0;
-  for await (const chunk of chunks) {
-    yield offset <= VERSIONS_OFFSET + 1 ? withRollbackJournal(chunk, offset) : chunk;
-    offset += chunk.length;
-  }
-}
-
-/** Changes the bytes that tell the journal mode, if they are in this chunk. */
-function withRollbackJournal(chunk: Buffer, offset: number): Buffer {
-  const copy = Buffer.from(chunk);
-  for (const at of [VERSIONS_OFFSET - offset, VERSIONS_OFFSET + 1 - offset]) {
-    if (at >= 0 && at < copy.length) copy[at] = 1;
-  }
-  return copy;
 }
 
 async function writeFile(

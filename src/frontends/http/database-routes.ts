@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ClientError } from '../../../packages/client/src/errors.ts';
-import { type Dial, dialWithLogin } from '../../../packages/client/src/socket.ts';
+import { type Dial, dialWithLogin, type Login } from '../../../packages/client/src/socket.ts';
 import { DatabaseExists, Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { isUncertain, LeaderAccess } from '../../admin/leader-access.ts';
 import { parseAddress } from '../../base/address.ts';
@@ -46,13 +46,12 @@ export function databaseRoutes(deps: DatabaseRoutesDependencies): readonly Route
     leavesName: true,
     needs: 'admin',
     async handle(exchange) {
-      const { identity, names, sender } = exchange;
+      const { names } = exchange;
       const database = checkedName(names.name ?? '');
       const copy = names.copy && checkedName(names.copy);
       await refuseOptions(exchange);
       await withDatabases(exchange, deps, (databases) => work(databases, database, copy ?? ''));
-      const who = { name: identity.name, proof: identity.proof, client: sender?.address };
-      deps.audit.record('database changed', { ...who, kind, database, copy });
+      recordChange(exchange, deps, { kind, database, copy });
       exchange.json({});
     },
   });
@@ -93,16 +92,27 @@ function settingsRoutes(deps: DatabaseRoutesDependencies): readonly Route[] {
   ];
 }
 
-async function withDatabases<T>(
+/** Tells the auditor who has changed a database. */
+export function recordChange(
+  { identity, sender }: Exchange,
+  { audit }: DatabaseRoutesDependencies,
+  change: { readonly kind: string; readonly database: string; readonly copy?: string | undefined },
+): void {
+  const who = { name: identity.name, proof: identity.proof, client: sender?.address };
+  audit.record('database changed', { ...who, ...change });
+}
+
+/** Calls `work` with the databases as the client may use them. @throws HttpError */
+export async function withDatabases<T>(
   exchange: Exchange,
   deps: DatabaseRoutesDependencies,
-  work: (databases: Databases) => Promise<T>,
+  work: (databases: Databases, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const ended = new AbortController();
   const timer = setTimeout(() => ended.abort(), TIMEOUT_MS).unref();
   exchange.response.once('close', () => ended.abort());
   try {
-    return await work(databasesFor(exchange, ended.signal, deps));
+    return await work(databasesFor(exchange, ended.signal, deps), ended.signal);
   } catch (error) {
     throw told(error);
   } finally {
@@ -135,10 +145,10 @@ function databasesFor(
   const own = parseAddress(address);
   const asServer: Dial = (endpoint, how) =>
     isDeepStrictEqual(endpoint, own) ? localSocket(deps.links, anybody) : deps.dial(endpoint, how);
-  const dial =
-    identity === anybody
-      ? asServer
-      : dialWithLogin(asServer, { kind: 'actFor', user: identity.name });
+  const { grant, name } = identity;
+  const login: Login =
+    grant === undefined ? { kind: 'actFor', user: name } : { kind: 'actForToken', grant };
+  const dial = identity === anybody ? asServer : dialWithLogin(asServer, login);
   const members = gateway.shared.consensus.latest.configuration.servers.map((one) => one.address);
   return new Databases(new LeaderAccess([...new Set([address, ...members])], dial, signal));
 }

@@ -1,4 +1,4 @@
-import type { Identity } from '../../gateway/ports/access.ts';
+import { type Identity, readerOf } from '../../gateway/ports/access.ts';
 import { expositionType } from '../../operations/metrics/exposition.ts';
 import type { Health } from '../../operations/observe/health.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
@@ -70,7 +70,12 @@ function readingRoutes(operations: Operations): readonly Route[] {
     read('/api/load', 'login', () => operations.load()),
     read('/api/history', 'login', () => operations.history()),
     read('/api/databases', 'login', async (identity) =>
-      (await operations.databases()).filter(({ name }) => sees(identity, name)),
+      (await operations.databases())
+        .filter(({ name }) => sees(identity, name))
+        .map((database) => ({
+          ...database,
+          mayWrite: readerOf(identity, nameOfText(database.name)) === undefined,
+        })),
     ),
     read('/api/sessions', 'login', async (identity) =>
       (await operations.sessions()).filter(({ database }) => sees(identity, database)),

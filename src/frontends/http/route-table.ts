@@ -17,6 +17,7 @@ import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
 import { dumpRoutes } from './dump-routes.ts';
+import { fileRoutes } from './file-routes.ts';
 import type { HttpServerDependencies } from './http-server.ts';
 import { defaultDatabase, type LibsqlDependencies, libsqlRoutes } from './libsql/libsql-routes.ts';
 import { serverRoutes } from './libsql/server-routes.ts';
@@ -86,6 +87,7 @@ export function routeTable(
     sessions,
     shared: gateway.shared,
   });
+  const forDatabases = { address, audit: server.access.audit, dial: server.dial, gateway, links };
   const forSql = [
     ...plainRoutes({
       sessions,
@@ -96,7 +98,8 @@ export function routeTable(
     ...dumpRoutes(libsql),
     ...liveRoutes({ queries, sessions, subscriptions }),
     ...changesRoutes({ feeds: server.feeds, shared: gateway.shared, subscriptions }),
-    ...databaseRoutes({ address, audit: server.access.audit, dial: server.dial, gateway, links }),
+    ...databaseRoutes(forDatabases),
+    ...fileRoutes({ ...forDatabases, maxFileBytes: config.maxTemporarySize }),
   ];
   const mayRedirect = config.httpOnMainPort && !config.databaseByHost;
   const witness = { gateway, mayRedirect, waitMs: LEADER_WAIT_MS };

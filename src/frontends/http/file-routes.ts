@@ -1,0 +1,127 @@
+import { createWriteStream } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { DqliteError, Failure } from '../../base/errors.ts';
+import { nameOfText } from '../../protocol/kinds.ts';
+import { giveWay } from '../../runtime/slices/time-slice.ts';
+import { type SqliteFile, withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
+import { type DatabaseRoutesDependencies, recordChange, withDatabases } from './database-routes.ts';
+import type { Exchange } from './exchange.ts';
+import { HttpError, malformed } from './http-error.ts';
+import { checkedName } from './named-database.ts';
+import { failureOf } from './plain/failure.ts';
+import type { Route } from './route.ts';
+import { untilRead } from './until-read.ts';
+
+export interface FileRoutesDependencies extends DatabaseRoutesDependencies {
+  /** The value of --max-temporary-size. */
+  readonly maxFileBytes: number;
+}
+
+/** A database as an SQLite file. The work is that of `dqlited dump` and `dqlited import`. */
+export function fileRoutes(deps: FileRoutesDependencies): readonly Route[] {
+  const place = { path: '/v1/namespaces/:name/file', leavesName: true } as const;
+  // Each import takes room on the disk, a thread, and a large cache for SQLite's check.
+  let isImporting = false;
+  const importOne = async (exchange: Exchange): Promise<void> => {
+    if (isImporting)
+      throw new HttpError(503, 'BUSY', 'this server imports another file: try again');
+    isImporting = true;
+    try {
+      await importFile(exchange, deps);
+    } finally {
+      isImporting = false;
+    }
+    exchange.json({});
+  };
+  return [
+    { ...place, method: 'GET', needs: 'login', handle: (exchange) => download(exchange, deps) },
+    { ...place, method: 'PUT', needs: 'admin', handle: importOne },
+  ];
+}
+
+/** The answer has no length, so that a failure behind the last page still cuts it visibly. */
+async function download(exchange: Exchange, deps: FileRoutesDependencies): Promise<void> {
+  const { identity, names, response } = exchange;
+  const name = checkedName(names.name ?? '');
+  if (identity.rights !== undefined && identity.rights.rightTo(nameOfText(name)) === undefined) {
+    throw failureOf(DqliteError.refusal('mayNotOpen', identity.name, name));
+  }
+  await withDatabases(exchange, deps, async (databases) => {
+    try {
+      for await (const chunk of databases.file(name)) {
+        if (!response.headersSent) response.setHeader('content-type', 'application/vnd.sqlite3');
+        if (!response.write(chunk)) await untilRead(response);
+        await giveWay(chunk.length);
+      }
+    } catch (error) {
+      throw error instanceof Failure ? new HttpError(503, 'BUSY', error.message) : error;
+    }
+  });
+  response.end();
+}
+
+async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Promise<void> {
+  const { names, request } = exchange;
+  const database = checkedName(names.name ?? '');
+  const onlyNew = request.headers['if-none-match'] === '*';
+  await withUpload(request, deps.maxFileBytes, (path) =>
+    withDatabases(exchange, deps, (databases, signal) =>
+      withSoundFile(path, signal, (file) => databases.load(database, file, onlyNew)),
+    ),
+  );
+  recordChange(exchange, deps, { kind: 'import', database });
+}
+
+/** Calls `work` with the path of a temporary file that has the body. @throws HttpError */
+async function withUpload(
+  request: IncomingMessage,
+  maxBytes: number,
+  work: (path: string) => Promise<void>,
+): Promise<void> {
+  const bytes = Number(request.headers['content-length']);
+  if (Number.isNaN(bytes)) throw new HttpError(411, 'MALFORMED', 'send the file with its length');
+  if (bytes > maxBytes) {
+    const message = `the file is too large: --max-temporary-size allows ${maxBytes} bytes, and \`dqlited import\` any size`;
+    throw new HttpError(413, 'BODY_TOO_LARGE', message);
+  }
+  const notStored = ({ message }: Error): never => {
+    const reason = `the file was not stored in ${tmpdir()} (${message.split(',')[0]})`;
+    throw new HttpError(507, 'BODY_INCOMPLETE', `${reason}: use \`dqlited import\``);
+  };
+  const folder = await mkdtemp(join(tmpdir(), 'dqlited-import-')).catch(notStored);
+  try {
+    const path = join(folder, 'file');
+    // A full disk must leave the connection open for the answer.
+    const body = request.iterator({ destroyOnReturn: false });
+    await pipeline(body, createWriteStream(path)).catch(notStored);
+    await work(path);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** The check ends before the load begins, which holds the write lock. A refused file is the client's mistake. */
+async function withSoundFile(
+  path: string,
+  signal: AbortSignal,
+  work: (file: SqliteFile) => Promise<void>,
+): Promise<void> {
+  let isSound = false;
+  try {
+    await withSqliteFile(
+      path,
+      { force: false, isQuick: false, name: 'FILE', signal },
+      async (file) => {
+        await file.sound;
+        isSound = true;
+        await work(file);
+      },
+    );
+  } catch (error) {
+    throw !isSound && error instanceof Failure ? malformed(error.message) : error;
+  }
+}
