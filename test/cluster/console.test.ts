@@ -10,7 +10,16 @@ import { TestCluster } from './test-cluster.ts';
 t.setTimeout(600_000);
 
 const tool = browserProgram();
-const pages = ['', 'databases', 'databases/shop', 'sql/shop', 'activity', 'members', 'server'];
+const pages = [
+  '',
+  'databases',
+  'databases/shop',
+  'databases/shop/orders',
+  'sql/shop',
+  'activity',
+  'members',
+  'server',
+];
 
 /** Opens the console of a server. The page must not cause an error, nor break its content security policy. */
 async function open(

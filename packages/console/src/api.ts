@@ -15,7 +15,7 @@ export type Member = Status['servers'][number];
 export type ClusterOverview = Answer<'overview'>;
 export type Load = Answer<'load'>;
 export type Moment = Answer<'history'>[number];
-export type Database = Answer<'databases'>[number];
+export type Database = Answer<'databases'>[number] & { readonly mayWrite: boolean };
 export type Session = Answer<'sessions'>[number];
 export type SlowText = Answer<'slowStatements'>[number];
 export type LogEntry = Answer<'log'>[number];
@@ -29,19 +29,32 @@ export interface Viewer {
 }
 
 /** The server has refused a request, or did not answer. The message is for people. */
-export class RequestFailed extends Error {}
+export class RequestFailed extends Error {
+  /** The server's name for the error. */
+  readonly code: string | undefined;
+
+  constructor(message: string, code?: string) {
+    super(message);
+    this.code = code;
+  }
+}
+
+export function noAnswer(): RequestFailed {
+  return new RequestFailed('The server does not answer.');
+}
+
+/** The error in an answer whose status is not OK. */
+export async function failureOf(response: Response): Promise<RequestFailed> {
+  const answer: unknown = await response.json().catch(() => undefined);
+  const { code, message } = (answer ?? {}) as { code?: string; message?: string };
+  return new RequestFailed(message ?? `The server answers with status ${response.status}.`, code);
+}
 
 async function request(path: string, init: RequestInit): Promise<unknown> {
-  let response: Response;
-  try {
-    response = await fetch(path, { ...init, signal: init.signal ?? AbortSignal.timeout(20_000) });
-  } catch {
-    throw new RequestFailed('The server does not answer.');
-  }
-  const answer: unknown = await response.json().catch(() => undefined);
-  if (response.ok) return answer;
-  const { message } = (answer ?? {}) as { message?: string };
-  throw new RequestFailed(message ?? `The server answers with status ${response.status}.`);
+  const signal = init.signal ?? AbortSignal.timeout(20_000);
+  const response = await fetch(path, { ...init, signal }).catch(() => Promise.reject(noAnswer()));
+  if (!response.ok) throw await failureOf(response);
+  return response.json().catch(() => Promise.reject(noAnswer()));
 }
 
 /** Asks the server for something. @throws RequestFailed */
@@ -58,4 +71,9 @@ export async function order<T>(
 ): Promise<T> {
   const text = typeof body === 'string' ? body : JSON.stringify(body ?? {});
   return (await request(path, { method, body: text, ...(signal && { signal }) })) as T;
+}
+
+/** Sends a file, for as long as that takes. @throws RequestFailed */
+export async function upload(path: string, file: File, headers: HeadersInit): Promise<void> {
+  await request(path, { method: 'PUT', body: file, headers, signal: new AbortController().signal });
 }

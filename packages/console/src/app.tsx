@@ -1,5 +1,6 @@
 import type { ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { useAddress } from './address.ts';
 import { ask, type Viewer } from './api.ts';
 import { Notice } from './components/notice.tsx';
 import { useLive } from './live.ts';
@@ -23,19 +24,6 @@ const pages: { readonly [name: string]: { title: string; page: ComponentType<Pag
 
 const everybody: Viewer = { name: 'nobody', mayChange: false };
 
-/** The parts of the address behind the `#`. */
-function useAddress(): readonly string[] {
-  const read = (): string[] =>
-    location.hash.replace(/^#\/?/, '').split('/').map(decodeURIComponent);
-  const [parts, setParts] = useState(read);
-  useEffect(() => {
-    const change = (): void => setParts(read());
-    addEventListener('hashchange', change);
-    return () => removeEventListener('hashchange', change);
-  }, []);
-  return parts;
-}
-
 function useViewer(): Viewer {
   const [viewer, setViewer] = useState(everybody);
   useEffect(() => {
@@ -48,7 +36,8 @@ export function App() {
   const answer = useLive();
   const live = typeof answer === 'string' ? undefined : answer;
   const viewer = useViewer();
-  const [name = '', ...rest] = useAddress();
+  const { parts, parameters } = useAddress();
+  const [name = '', ...rest] = parts;
   const { page: Page, title } = pages[name] ?? { page: Overview, title: 'Overview' };
   useEffect(() => {
     document.title = `${title} · dqlited`;
@@ -80,7 +69,11 @@ export function App() {
           <Notice tone="bad">{live.problem} The page shows what it knew last.</Notice>
         )}
         {typeof answer === 'string' && <Notice tone="bad">{answer}</Notice>}
-        {live ? <Page live={live} viewer={viewer} rest={rest} /> : <p class="quiet">Connecting…</p>}
+        {live ? (
+          <Page live={live} viewer={viewer} rest={rest} parameters={parameters} />
+        ) : (
+          <p class="quiet">Connecting…</p>
+        )}
       </main>
     </>
   );

@@ -5,5 +5,6 @@ import './styles/layout.css';
 import './styles/parts.css';
 import './styles/cluster.css';
 import './styles/sql.css';
+import './styles/table.css';
 
 render(<App />, document.body);

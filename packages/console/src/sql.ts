@@ -7,6 +7,12 @@ export type Cell =
   | { readonly type: 'float'; readonly value: number }
   | { readonly type: 'blob'; readonly base64: string };
 
+/** SQL with the values of its parameters. */
+export interface Statement {
+  readonly sql: string;
+  readonly args: readonly Cell[];
+}
+
 /** What one statement has answered. */
 export interface Result {
   readonly cols: readonly { readonly name: string | null; readonly decltype?: string | null }[];
@@ -48,13 +54,16 @@ export class ScriptStopped extends RequestFailed {
  */
 export async function runSql(
   database: string,
-  statements: readonly string[],
+  statements: readonly (string | Statement)[],
   signal?: AbortSignal,
 ): Promise<readonly Result[]> {
   const steps = [
-    ...statements.map((sql, i) => ({
+    ...statements.map((statement, i) => ({
       condition: i === 0 ? null : { type: 'ok', step: i - 1 },
-      stmt: { sql, want_rows: true },
+      stmt: {
+        ...(typeof statement === 'string' ? { sql: statement } : statement),
+        want_rows: true,
+      },
     })),
     { condition: { type: 'not', cond: { type: 'is_autocommit' } }, stmt: { sql: 'ROLLBACK' } },
   ];

@@ -64,7 +64,7 @@ export function ResultTable({ result, name }: { result: Result; name: string }) 
               <tr key={`row ${i}`}>
                 {row.map((cell, j) => (
                   <td key={`cell ${j}`} class={`${cell.type} ${isNumber(cell) ? 'number' : ''}`}>
-                    {textOf(cell)}
+                    <div>{textOf(cell)}</div>
                   </td>
                 ))}
               </tr>

@@ -7,4 +7,5 @@ export interface PageProps {
   readonly viewer: Viewer;
   /** The parts of the address behind the name of the page. */
   readonly rest: readonly string[];
+  readonly parameters: URLSearchParams;
 }

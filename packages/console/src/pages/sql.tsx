@@ -2,6 +2,7 @@ import type { SQLNamespace } from '@codemirror/lang-sql';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { firstKeyword } from '../../../../src/base/sql-kinds.ts';
 import { statementSpans } from '../../../../src/base/sql-statements.ts';
+import { addressOf } from '../address.ts';
 import { Editor } from '../components/editor.tsx';
 import { Notice } from '../components/notice.tsx';
 import { ResultTable } from '../components/result-table.tsx';
@@ -49,7 +50,7 @@ function NewDatabase() {
   const open = (event: SubmitEvent): void => {
     event.preventDefault();
     const { name } = Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement));
-    location.hash = `#/sql/${encodeURIComponent(String(name))}`;
+    location.hash = addressOf('sql', String(name));
   };
   return (
     <form onSubmit={open}>
@@ -106,7 +107,7 @@ function Workbench({ database, databases, table }: WorkbenchProps) {
           aria-label="Database"
           value={database}
           onChange={({ currentTarget: { value } }) => {
-            location.hash = `#/sql/${encodeURIComponent(value)}`;
+            location.hash = addressOf('sql', value);
           }}
         >
           {names.map((name) => (

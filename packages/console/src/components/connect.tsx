@@ -1,0 +1,78 @@
+import { useRef, useState } from 'preact/hooks';
+import type { Status } from '../api.ts';
+import { Dialog } from './dialog.tsx';
+
+interface ConnectProps {
+  readonly database: string;
+  readonly status: Status;
+  readonly close: () => void;
+}
+
+/** What each client needs to reach a database, to copy. */
+export function Connect({ database, status, close }: ConnectProps) {
+  return (
+    <Dialog title={`Connect to ${database}`} isWide action={undefined} close={close}>
+      <dl class="connect">
+        {waysTo(database, status).map(([client, text]) => (
+          <Way key={client} client={client} text={text} />
+        ))}
+      </dl>
+      {status.tls && (
+        <p class="quiet">
+          DIRECTORY has the files of <code>dqlited cert</code>. Every client also needs its
+          certificate, password or token.
+        </p>
+      )}
+    </Dialog>
+  );
+}
+
+function waysTo(database: string, { servers, address, leader, tls }: Status): [string, string][] {
+  const addresses = servers.length > 0 ? servers.map((one) => one.address) : [address];
+  const list = addresses.join(',');
+  const inUrl = encodeURIComponent(database);
+  const url = `${location.origin}/db/${inUrl}/`;
+  const inShell = `${database.startsWith('-') ? '-- ' : ''}${shellWord(database)}`;
+  const inCode = JSON.stringify(database);
+  const nodes = addresses.map((one) => `{Address: "${one}"}`).join(', ');
+  return [
+    ['@dqlited/client', `dqlite://${list}/${inUrl}${tls ? '?tls=DIRECTORY' : ''}`],
+    ['libSQL, Drizzle, Prisma', url],
+    ['libSQL over WebSocket', url.replace(/^http/, 'ws')],
+    ['curl', `curl -d 'SELECT name FROM sqlite_schema' ${shellWord(url)}`],
+    ['Shell', `dqlited sql -s ${shellWord(list)}${tls ? ' --tls-dir DIRECTORY' : ''} ${inShell}`],
+    ['Python', `dqlitedbapi.connect("${leader?.address ?? address}", database=${inCode})`],
+    ['Go', `store.Set(ctx, []client.NodeInfo{${nodes}})\ndb, err := sql.Open("dqlite", ${inCode})`],
+  ];
+}
+
+function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
+
+function Way({ client, text }: { client: string; text: string }) {
+  const code = useRef<HTMLElement>(null);
+  const [label, setLabel] = useState('Copy');
+  const copy = async (): Promise<void> => {
+    try {
+      await navigator.clipboard.writeText(text);
+      setLabel('Copied');
+    } catch {
+      // Over plain HTTP only a page of the same machine has the clipboard.
+      if (code.current) getSelection()?.selectAllChildren(code.current);
+      setLabel(document.execCommand('copy') ? 'Copied' : 'Selected');
+    }
+    setTimeout(() => setLabel('Copy'), 2000);
+  };
+  return (
+    <div>
+      <dt>{client}</dt>
+      <dd>
+        <code ref={code}>{text}</code>
+        <button type="button" class="copy" aria-label={`${label}: ${client}`} onClick={copy}>
+          {label}
+        </button>
+      </dd>
+    </div>
+  );
+}

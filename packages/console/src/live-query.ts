@@ -1,0 +1,63 @@
+import { failureOf, noAnswer, RequestFailed } from './api.ts';
+import type { Cell, Statement } from './sql.ts';
+
+interface Line {
+  readonly rows?: readonly (readonly unknown[])[];
+  readonly error?: { readonly code: string; readonly message: string };
+}
+
+const HEARTBEAT_MS = 5000;
+/** A server that has lost its power, or its cluster, sends no heartbeats and no end. */
+const SILENCE_MS = 4 * HEARTBEAT_MS;
+
+/** The rows of a SELECT, and again whenever they change. It ends only by an error. @throws RequestFailed */
+export async function* liveRows(
+  database: string,
+  { sql, args }: Statement,
+  signal: AbortSignal,
+): AsyncGenerator<NonNullable<Line['rows']>> {
+  const ended = new AbortController();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  try {
+    const path = `/db/${encodeURIComponent(database)}/live?format=arrays&heartbeat=${HEARTBEAT_MS}ms`;
+    const response = await fetch(path, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: `{"sql":${JSON.stringify(sql)},"args":[${args.map(jsonOf)}]}`,
+      signal: AbortSignal.any([signal, ended.signal]),
+    }).catch(() => Promise.reject(noAnswer()));
+    if (!response.ok || response.body === null) throw await failureOf(response);
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let rest = ''; ; ) {
+      timer = setTimeout(() => ended.abort(), SILENCE_MS);
+      const { value } = await reader.read().catch(() => ({ value: undefined }));
+      clearTimeout(timer);
+      if (value === undefined) throw noAnswer();
+      const lines = (rest + value).split('\n');
+      rest = lines.pop() ?? '';
+      for (const text of lines.filter((line) => line !== '')) {
+        const { rows = [], error } = JSON.parse(text) as Line;
+        if (error !== undefined) throw new RequestFailed(error.message, error.code);
+        yield rows;
+      }
+    }
+  } finally {
+    ended.abort();
+  }
+}
+
+/** An integer keeps its digits, and a float is written so that it stays one. */
+function jsonOf(cell: Cell): string {
+  switch (cell.type) {
+    case 'null':
+      return 'null';
+    case 'integer':
+      return cell.value;
+    case 'float':
+      return cell.value.toExponential();
+    case 'text':
+      return JSON.stringify(cell.value);
+    case 'blob':
+      return JSON.stringify({ base64: cell.base64 });
+  }
+}

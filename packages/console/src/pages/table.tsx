@@ -1,0 +1,163 @@
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { addressOf, setParameters } from '../address.ts';
+import { Notice } from '../components/notice.tsx';
+import { whyReadOnly } from '../table/description.ts';
+import { RowEdits } from '../table/edits.ts';
+import { Filters } from '../table/filters.tsx';
+import { Grid } from '../table/grid.tsx';
+import { type Row, type Shown, useLiveRows } from '../table/live-rows.ts';
+import { Pager } from '../table/pager.tsx';
+import { type OpenRow, RowEditor } from '../table/row-editor.tsx';
+import { Schema } from '../table/schema.tsx';
+import { parametersOf, type View, viewOf } from '../table/view.ts';
+
+interface TablePageProps {
+  readonly database: string;
+  readonly table: string;
+  /** They hold the view, so a link to the page shows the same rows. */
+  readonly parameters: URLSearchParams;
+  /** Undefined: not known yet. */
+  readonly mayWrite: boolean | undefined;
+}
+
+/** A pause in the typing of a filter, after which the query runs. */
+const TYPING_MS = 150;
+
+/** A table as a grid that follows the database. */
+export function TablePage({ database, table, parameters, mayWrite }: TablePageProps) {
+  const view = viewOf(parameters);
+  const settled = useSettled(String(parameters));
+  const { shown, problem } = useLiveRows(database, table, viewOf(new URLSearchParams(settled)));
+  const [openRow, setOpenRow] = useState<OpenRow>();
+  const [rowProblem, setRowProblem] = useState<string>();
+  const [showsSchema, setShowsSchema] = useState(true);
+  const grid = useRef<HTMLElement>(null);
+  const change = (part: Partial<View>): void => {
+    setRowProblem(undefined);
+    setParameters(parametersOf({ ...view, page: 0, ...part }));
+  };
+  useEffect(() => grid.current?.scrollTo({ top: 0 }), [shown?.view]);
+
+  const open = async ({ table }: Shown, row: Row, column?: number): Promise<void> => {
+    const { identity } = row;
+    try {
+      const isFindable = table.identity.length > 0;
+      const values = isFindable ? await new RowEdits(database, table).read(identity) : row.values;
+      setRowProblem(values === undefined ? 'Somebody has just deleted that row.' : undefined);
+      if (values !== undefined) setOpenRow({ table, stored: { identity, values }, column });
+    } catch (error) {
+      setRowProblem((error as Error).message);
+    }
+  };
+  const readOnly = mayWrite === false ? 'You may only read.' : shown && whyReadOnly(shown.table);
+  const isCurrent = shown && String(parametersOf(shown.view)) === String(parametersOf(view));
+  const addFilter = (column = ''): void =>
+    change({ filters: [...view.filters, { column, operator: '=', text: '' }], page: view.page });
+  return (
+    <section class="panel table-page">
+      <div class="heading">
+        <h1>
+          <a href="#/databases">Databases</a> /{' '}
+          <a href={addressOf('databases', database)}>{database}</a> / {table}
+        </h1>
+        {shown && (
+          <p class={`state ${problem ? 'warn' : 'good'}`} role="status">
+            <span class="dot" />
+            {problem ? 'Not current' : 'Live'}
+          </p>
+        )}
+      </div>
+      {problem && <Notice tone="bad">{problem}</Notice>}
+      {rowProblem && <Notice tone="warn">{rowProblem}</Notice>}
+      {shown === undefined && !problem && <p class="quiet">Loading…</p>}
+      {shown === undefined && problem && parameters.size > 0 && (
+        <a href={addressOf('databases', database, table)}>
+          Show the table without sorting and filters
+        </a>
+      )}
+      {shown && (
+        <>
+          <div class="buttons tools">
+            <input
+              type="search"
+              aria-label="Search all columns"
+              placeholder="Search all columns"
+              value={view.search}
+              onInput={({ currentTarget }) => change({ search: currentTarget.value })}
+            />
+            <button type="button" onClick={() => addFilter(shown.table.columns[0]?.name)}>
+              Add filter
+            </button>
+            <span class="space" />
+            {readOnly && <span class="quiet">{readOnly}</span>}
+            <a class="button" href={addressOf('sql', database, table)}>
+              SQL
+            </a>
+            <button
+              type="button"
+              aria-pressed={showsSchema}
+              onClick={() => setShowsSchema(!showsSchema)}
+            >
+              Schema
+            </button>
+            {!readOnly && (
+              <button type="button" class="main" onClick={() => setOpenRow({ table: shown.table })}>
+                Add row
+              </button>
+            )}
+          </div>
+          <Filters
+            columns={shown.table.columns}
+            filters={view.filters}
+            change={(filters) => change({ filters })}
+          />
+          <div class="beside">
+            <div class="rows">
+              <section
+                ref={grid}
+                class="grid"
+                aria-label="Rows"
+                aria-busy={!isCurrent || problem !== undefined}
+              >
+                <Grid
+                  shown={shown}
+                  action={readOnly ? 'View' : 'Edit'}
+                  sortBy={(sort) => change({ sort })}
+                  open={(row, column) => void open(shown, row, column)}
+                />
+                {shown.rows.length === 0 && <p class="quiet">{whyEmpty(shown)}</p>}
+              </section>
+              <Pager shown={shown} view={view} change={change} />
+            </div>
+            {showsSchema && <Schema table={shown.table} />}
+          </div>
+        </>
+      )}
+      {openRow && (
+        <RowEditor
+          database={database}
+          row={openRow}
+          mayWrite={!readOnly}
+          close={() => setOpenRow(undefined)}
+        />
+      )}
+    </section>
+  );
+}
+
+/** The text, once it has stayed the same for a moment. */
+function useSettled(text: string): string {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), TYPING_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
+}
+
+function whyEmpty({ count, view }: Shown): string {
+  if (count > 0) return 'This page lies behind the last row.';
+  return view.search === '' && view.filters.length === 0
+    ? 'There are no rows yet.'
+    : 'No row matches.';
+}

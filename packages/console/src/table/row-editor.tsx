@@ -1,0 +1,115 @@
+import { useState } from 'preact/hooks';
+import { RequestFailed } from '../api.ts';
+import { Confirm } from '../components/confirm.tsx';
+import { Dialog } from '../components/dialog.tsx';
+import type { Description } from './description.ts';
+import { RowEdits } from './edits.ts';
+import { type Entry, Field } from './field.tsx';
+import { problemOf, type StoredValue } from './values.ts';
+
+/** A row in the editor. */
+export interface OpenRow {
+  /** As it was when the row was opened. */
+  readonly table: Description;
+  /** Undefined: the row is new. */
+  readonly stored?: { readonly identity: string; readonly values: readonly StoredValue[] };
+  /** The index of the column that gets the focus. */
+  readonly column?: number | undefined;
+}
+
+interface RowEditorProps {
+  readonly database: string;
+  readonly row: OpenRow;
+  readonly mayWrite: boolean;
+  readonly close: () => void;
+}
+
+/** Shows one row with its whole values, and changes, deletes or adds it. */
+export function RowEditor({ database, row, mayWrite, close }: RowEditorProps) {
+  const { table } = row;
+  const [stored, setStored] = useState(row.stored);
+  const [entries, setEntries] = useState<ReadonlyMap<string, Entry>>(new Map());
+  const [isDeleting, setDeleting] = useState(false);
+  const edits = new RowEdits(database, table);
+
+  /** After a write without an effect: shows the row as it is now, and says what has happened. */
+  const explain = async (again: string): Promise<never> => {
+    const ignored = new RequestFailed(
+      'A trigger or a conflict clause of the table has ignored this.',
+    );
+    if (stored === undefined) throw ignored;
+    const values = await edits.read(stored.identity);
+    if (values === undefined)
+      throw new RequestFailed('Somebody has deleted this row, or changed its key.');
+    if (values.every(({ encoded }, at) => encoded === stored.values[at]?.encoded)) throw ignored;
+    setStored({ ...stored, values });
+    throw new RequestFailed(
+      `Somebody has changed this row meanwhile, so nothing was written. ${again}`,
+    );
+  };
+  const save = async (): Promise<void> => {
+    for (const [name, entry] of entries) {
+      const problem = problemOf(entry);
+      if (problem !== undefined) throw new RequestFailed(`${name}: ${problem}`);
+    }
+    if (stored !== undefined && entries.size === 0) return;
+    const isWritten = await (stored
+      ? edits.update(stored.identity, stored.values, entries)
+      : edits.insert(entries));
+    if (!isWritten) await explain('Save again to write your values over theirs.');
+  };
+  const remove = async (): Promise<void> => {
+    if (stored && !(await edits.delete(stored.identity, stored.values))) {
+      await explain('Cancel to see the new values.');
+    }
+    close();
+  };
+  const enter = (name: string, entry: Entry | undefined): void =>
+    setEntries((last) => {
+      const next = new Map(last);
+      if (entry === undefined) next.delete(name);
+      else next.set(name, entry);
+      return next;
+    });
+
+  const deleteButton = stored && mayWrite && (
+    <button type="button" class="danger" onClick={() => setDeleting(true)}>
+      Delete
+    </button>
+  );
+  const action = stored ? 'Save' : 'Add';
+  return (
+    <>
+      <Dialog
+        title={`${stored ? 'Row' : 'New row'} of ${table.name}`}
+        isWide
+        action={mayWrite ? action : undefined}
+        otherButtons={deleteButton}
+        run={save}
+        close={close}
+      >
+        {table.columns.map((column, at) => (
+          <Field
+            key={column.name}
+            column={column}
+            stored={stored?.values[at]}
+            entry={entries.get(column.name)}
+            isConflict={stored?.values[at]?.encoded !== row.stored?.values[at]?.encoded}
+            mayWrite={mayWrite}
+            hasFocus={at === (row.column ?? 0)}
+            enter={(entry) => enter(column.name, entry)}
+          />
+        ))}
+      </Dialog>
+      {isDeleting && (
+        <Confirm
+          title="Delete this row?"
+          text="This cannot be taken back. Foreign keys and triggers may change other rows, too."
+          action="Delete the row"
+          run={remove}
+          close={() => setDeleting(false)}
+        />
+      )}
+    </>
+  );
+}

@@ -1,0 +1,155 @@
+import {
+  type Column,
+  columnSql,
+  type Description,
+  holdsTexts,
+  schemaStamp,
+  tableSql,
+} from './description.ts';
+import {
+  encodedSql,
+  type Fragment,
+  fragmentOf,
+  joined,
+  likelyType,
+  problemOf,
+  textFragment,
+} from './values.ts';
+
+export const operators = [
+  'contains',
+  '=',
+  '≠',
+  '<',
+  '≤',
+  '>',
+  '≥',
+  'is NULL',
+  'is not NULL',
+] as const;
+export const pageSizes = [25, 50, 100, 250] as const;
+
+export interface Filter {
+  readonly column: string;
+  readonly operator: (typeof operators)[number];
+  readonly text: string;
+}
+
+/** Which rows of a table are shown. */
+export interface View {
+  /** A text that any column contains. */
+  readonly search: string;
+  readonly filters: readonly Filter[];
+  readonly sort: { readonly column: string; readonly falls: boolean } | undefined;
+  /** From 0 on. */
+  readonly page: number;
+  readonly pageSize: number;
+}
+
+/** A cell of the grid shows no more than this. */
+const SHOWN_BYTES = 200;
+/** Counting stops so far behind the page, because the query runs again after each write to what it has read. */
+const COUNTED_AHEAD = 10_000;
+
+/** The view that the parameters of an address describe. */
+export function viewOf(parameters: URLSearchParams): View {
+  const column = parameters.get('sort');
+  const [filterOperators, texts] = [parameters.getAll('is'), parameters.getAll('value')];
+  const page = Number(parameters.get('page'));
+  return {
+    search: parameters.get('search') ?? '',
+    filters: parameters.getAll('where').map((column, at) => ({
+      column,
+      operator: operators.find((one) => one === filterOperators[at]) ?? '=',
+      text: texts[at] ?? '',
+    })),
+    sort: column === null ? undefined : { column, falls: parameters.has('desc') },
+    page: Number.isInteger(page) && page > 0 && page < 2 ** 32 ? page - 1 : 0,
+    pageSize: pageSizes.find((size) => String(size) === parameters.get('rows')) ?? 50,
+  };
+}
+
+export function parametersOf({ search, filters, sort, page, pageSize }: View): URLSearchParams {
+  const parameters = new URLSearchParams();
+  if (search !== '') parameters.set('search', search);
+  for (const { column, operator, text } of filters) {
+    parameters.append('where', column);
+    parameters.append('is', operator);
+    parameters.append('value', text);
+  }
+  if (sort !== undefined) parameters.set('sort', sort.column);
+  if (sort?.falls) parameters.set('desc', '');
+  if (page > 0) parameters.set('page', String(page + 1));
+  if (pageSize !== 50) parameters.set('rows', String(pageSize));
+  return parameters;
+}
+
+/** The count that means "at least so many". */
+export function mostCounted({ page, pageSize }: View): number {
+  return page * pageSize + COUNTED_AHEAD;
+}
+
+/**
+ * One query for all that the grid shows, because a browser has only six connections to a server. Its first row has the count of rows and the stamp
+ * of the schema. Each other row has the identity and the values of a row, encoded.
+ */
+export function queryOf(table: Description, view: View): Fragment {
+  const from = joined([`FROM ${tableSql(table)} WHERE`, conditionOf(table, view)]);
+  const identity = table.identity.map((sql) => encodedSql(sql)).join(" || ' ' || ") || "''";
+  const values = table.columns.map(({ name }) => encodedSql(columnSql(name), SHOWN_BYTES));
+  const { sort, page, pageSize } = view;
+  const sorted = table.columns.filter(({ name }) => name === sort?.column);
+  // The identity gives equal values an order, so that no row is on two pages.
+  const terms = [...sorted.map(({ name }) => columnSql(name)), ...table.identity];
+  const order = terms.map((sql) => (sort?.falls && sorted.length > 0 ? `${sql} DESC` : sql));
+  return joined([
+    'SELECT (SELECT count(*) FROM (SELECT 1',
+    from,
+    `LIMIT ${mostCounted(view)})),`,
+    { sql: schemaStamp, args: textFragment(table.name).args },
+    ', NULL'.repeat(values.length - 1),
+    `UNION ALL SELECT * FROM (SELECT ${identity}, ${values.join(', ')}`,
+    from,
+    order.length > 0 ? `ORDER BY ${order.join(', ')}` : '',
+    `LIMIT ${pageSize} OFFSET ${page * pageSize})`,
+  ]);
+}
+
+export function needsText({ operator }: Filter): boolean {
+  return !operator.startsWith('is ');
+}
+
+function conditionOf({ columns }: Description, { search, filters }: View): Fragment {
+  const conditions = filters.flatMap((filter) => {
+    const column = columns.find(({ name }) => name === filter.column);
+    const isUnfinished = needsText(filter) && filter.text === '';
+    return column === undefined || isUnfinished ? [] : [filterCondition(column, filter)];
+  });
+  if (search !== '') {
+    // A chain of ORs would be too deep an expression for a table with many columns.
+    const matches = joined(
+      columns.map((column) => containing(column, search)),
+      ', ',
+    );
+    conditions.push(joined(['1 IN (', matches, ')']));
+  }
+  return joined(['1', ...conditions], ' AND ');
+}
+
+function filterCondition(column: Column, { operator, text }: Filter): Fragment {
+  const name = columnSql(column.name);
+  if (operator === 'contains') return containing(column, text);
+  if (operator === 'is NULL' || operator === 'is not NULL') return joined([name, operator]);
+  const isBlob = /^x'.*'$/i.test(text) && problemOf({ type: 'blob', text }) === undefined;
+  const type = holdsTexts(column) ? 'text' : likelyType(text);
+  const value = fragmentOf({ type: isBlob ? 'blob' : type, text });
+  // In a column without a type, 5 and '5' differ and look the same.
+  const either = joined(['(', value, ',', textFragment(text), ')']);
+  if (operator === '=') return joined([name, 'IN', either]);
+  if (operator === '≠') return joined([`(${name} IS NULL OR ${name} NOT IN`, either, ')']);
+  return joined([name, operator.replace('≤', '<=').replace('≥', '>='), value]);
+}
+
+function containing({ name }: Column, text: string): Fragment {
+  return joined([`instr(lower(${columnSql(name)}), lower(`, textFragment(text), ')) > 0']);
+}
