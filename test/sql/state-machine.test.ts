@@ -2,6 +2,7 @@ import t from 'tap';
 import type { DqliteError } from '../../src/base/errors.ts';
 import type { Index, Term } from '../../src/base/ids.ts';
 import { encodeCommand, encodeFrames, pageBytes } from '../../src/protocol/commands.ts';
+import { headOf } from '../../src/protocol/snapshot-content.ts';
 import type { SnapshotData, SnapshotMeta } from '../../src/raft/types.ts';
 import { SqlStateMachine } from '../../src/replica/state-machine.ts';
 import type { Waiter } from '../../src/sql/waiter.ts';
@@ -334,6 +335,20 @@ t.test('a snapshot that cannot be read stops the state machine', async (t) => {
   consensus.loseLeadership();
   await t.rejects(restore(), { name: 'WireError' });
   t.match(stopped[0], /snapshot of entry 5 cannot be read/);
+});
+
+t.test('a checkpoint that a restore does not use is released', async (t) => {
+  const { machine, clock } = setUp();
+  const released: number[] = [];
+  // The first snapshot is replaced before its turn, and this machine cannot open the checkpoint of the second.
+  const restores = [10, 20].map((index) =>
+    machine.restore(
+      { meta: meta(index), data: contentOf(headOf(0)) },
+      { path: 'checkpoint', databases: [], release: () => void released.push(index) },
+    ),
+  );
+  await drive(clock, Promise.all(restores));
+  t.strictSame(released, [10, 20]);
 });
 
 t.test('after a start writers wait while too much of the log is in no snapshot', async (t) => {

@@ -1,6 +1,5 @@
 import { assert } from '../../base/assert.ts';
 import type { Page } from '../../protocol/commands.ts';
-import type { SnapshotMeta } from '../../raft/types.ts';
 import type { ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import { rejoin } from '../recovery/findings.ts';
@@ -29,10 +28,6 @@ export class GenerationReader {
 
   constructor(deps: GenerationReaderDependencies) {
     this.#deps = deps;
-  }
-
-  get meta(): SnapshotMeta | undefined {
-    return this.#deps.generation.meta;
   }
 
   get databases(): Iterable<StoredDatabase> {

@@ -4,7 +4,7 @@ import { crc } from '../disk/crc.ts';
 import type { Disk, ReadableFile } from '../disk/disk.ts';
 import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 
-/** A checkpoint from which a running server reads pages: see vfs/filed-pages.ts. */
+/** A checkpoint from which a running server reads pages: see vfs/backing/checkpoint-source.ts. */
 export interface OpenPageFile extends ReadableFile {
   checksum(page: Uint8Array): number;
   failed(offset: number, cause: unknown): void;

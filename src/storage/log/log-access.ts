@@ -8,7 +8,7 @@ export function logChecks(checksum: typeof crc) {
   return { checksum, isWholeBatch: (batch: Buffer): boolean => isWholeBatch(batch, checksum) };
 }
 
-/** Reads files of the log for the databases: see vfs/log-file.ts. */
+/** Reads files of the log for the databases: see vfs/backing/log-file.ts. */
 export const logReading = { read: readFullyNow, ...logChecks(crc) };
 
 /** The same for the main thread. */

@@ -113,11 +113,6 @@ export class SnapshotFiles {
     return this.#ids.filter((id) => !this.#damaged.has(snapshotName(id)));
   }
 
-  /** Whether there is a snapshot of this term and index. */
-  has(meta: SnapshotMeta): boolean {
-    return this.#find(meta) !== undefined;
-  }
-
   /** Opens the newest snapshot of this term and index. */
   async open(meta: SnapshotMeta): Promise<SnapshotData> {
     const id = this.#find(meta);
