@@ -167,9 +167,6 @@ t.test('no modules import each other in a circle', (t) => {
   t.end();
 });
 
-/** Folders whose files still import each other in a circle. */
-const knownCircles = ['src/protocol/', 'src/raft/', 'src/vfs/'];
-
 t.test('no files import each other in a circle, not even types', (t) => {
   const circles: string[] = [];
   const done = new Set<string>();
@@ -180,10 +177,7 @@ t.test('no files import each other in a circle, not even types', (t) => {
     for (const next of importsOf(path)) follow(next, [...way, path]);
   };
   for (const path of sources) follow(path, []);
-  t.strictSame(
-    circles.filter((circle) => !knownCircles.some((folder) => circle.startsWith(folder))),
-    [],
-  );
+  t.strictSame(circles, []);
   t.end();
 });
 
