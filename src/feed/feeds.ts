@@ -77,9 +77,10 @@ export class Feeds implements CommitSubscriber {
   async piece(question: RequestOf<'changes'>): Promise<Piece> {
     const { filename, history, index } = question;
     if (this.#deps.machine.appliedIndex < index) return noPiece('behind');
-    const isOurs = history === (await this.historyOf(filename));
+    // A new member may get its snapshot before it learns the name of the cluster. It must not give up the range for that.
+    if (history !== (await this.historyOf(filename))) return noPiece('behind');
     const feed = this.#feeds.get(filename);
-    return isOurs && feed !== undefined ? pieceOf(feed, question) : noPiece('lacking');
+    return feed === undefined ? noPiece('lacking') : pieceOf(feed, question);
   }
 
   needsEachEntry(name: string): boolean {

@@ -12,11 +12,15 @@ export interface OpenFeed extends StoredFeed {
   readonly segments: readonly Segment[];
 }
 
+/** So many files are written at a time. Thousands of feeds must not use up the file descriptors, or the threads that Node.js has for files. */
+const queueCount = 3;
+
 /** The folder with the feeds of a server: see folder-index.ts. A server whose databases never had a feed has none. */
 export class FeedFolder implements SegmentFolder {
   readonly onFailure: SegmentFolder['onFailure'];
   readonly #directory: string;
   readonly #path: string;
+  readonly #queues: Promise<void>[] = [];
   #lastFile = 0;
   #hasFeeds = false;
   #saved: Promise<void> = Promise.resolve();
@@ -34,6 +38,12 @@ export class FeedFolder implements SegmentFolder {
 
   create(): Promise<void> {
     return createFolder(this.#path, 0o700);
+  }
+
+  inOrder(file: number, work: () => Promise<void>): Promise<void> {
+    const done = (this.#queues[file % queueCount] ?? Promise.resolve()).then(work);
+    this.#queues[file % queueCount] = done;
+    return done;
   }
 
   /** A segment for the commits above `from`, of which there are none up to `to`. */

@@ -24,6 +24,8 @@ export interface SegmentFolder {
   pathOf(file: number): string;
   /** Creates the folder if it does not exist. */
   create(): Promise<void>;
+  /** Does the work on one file in the order of the calls. `work` must not reject. */
+  inOrder(file: number, work: () => Promise<void>): Promise<void>;
   /** Called when a file cannot be written or read. The segment has removed itself. */
   onFailure(path: string, error: unknown): void;
 }
@@ -61,7 +63,7 @@ export class Segment implements SegmentState {
   #takenBytes: number;
   #writtenBytes: number;
   #syncedBytes: number;
-  /** Work on the file is done in order. Never rejects. */
+  /** Resolves when the work on the file is done. */
   #work: Promise<void> = Promise.resolve();
 
   constructor(folder: SegmentFolder, state: SegmentState) {
@@ -164,7 +166,8 @@ export class Segment implements SegmentState {
     this.#unwritten = [];
     if (this.length === 0) return this.#work;
     // The next start removes a file that stays.
-    this.#work = this.#work.then(() => rm(this.#folder.pathOf(this.file))).catch(() => {});
+    const path = this.#folder.pathOf(this.file);
+    this.#work = this.#folder.inOrder(this.file, () => rm(path).catch(() => {}));
     return this.#work;
   }
 
@@ -195,9 +198,10 @@ export class Segment implements SegmentState {
   }
 
   #inOrder(work: (path: string) => Promise<void>): Promise<void> {
-    this.#work = this.#work
-      .then(() => (this.isRemoved ? undefined : work(this.#folder.pathOf(this.file))))
-      .catch((error: unknown) => this.#fail(error));
+    this.#work = this.#folder.inOrder(this.file, async () => {
+      if (this.isRemoved) return;
+      await work(this.#folder.pathOf(this.file)).catch((error: unknown) => this.#fail(error));
+    });
     return this.#work;
   }
 
