@@ -5,11 +5,11 @@
  *   node --import=tsx bench/live-queries.ts [SECONDS] [QUERIES,QUERIES…]
  */
 import { tmpdir } from 'node:os';
-import { setTimeout as pause } from 'node:timers/promises';
 import { connect, type Database } from '../packages/client/src/index.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { metricOf } from '../test/support/subscriber.ts';
 import { until } from '../test/support/until.ts';
+import { writeEvenly } from './even-writes.ts';
 import { ourKind } from './kinds.ts';
 import { processorUs, watchMemory } from './processes.ts';
 import { surroundingsFor } from './surroundings.ts';
@@ -18,7 +18,6 @@ import { ThreeServers } from './three-servers.ts';
 const [seconds = '10', counts = '0,100,1000'] = process.argv.slice(2);
 const ROOMS = 1000;
 const ROWS = 100_000;
-const WRITES_PER_SECOND = 1000;
 const WARM_UP_MS = 3000;
 const NEWEST = 'SELECT id, sent, text FROM messages WHERE room = ? ORDER BY id DESC LIMIT 10';
 
@@ -92,21 +91,10 @@ async function measure(count: number, writer: Database, follower: ServerProcess)
   return `| ${count} | ${writeRate} | ${runs} | ${lines} | ${delay} | ${percent} % | ${megabytes} MiB |`;
 }
 
-/** Writes at an even rate, as far as the cluster keeps up. Returns the number of writes. */
-async function write(writer: Database, forMs: number): Promise<number> {
+/** Returns the number of writes. */
+function write(writer: Database, forMs: number): Promise<number> {
   const insert = writer.prepare(`INSERT INTO messages
     SELECT ?1, max(id) + 1, ?2, hex(randomblob(25)) FROM messages WHERE room = ?1`);
-  const underWay = new Set<Promise<unknown>>();
-  const startedAt = performance.now();
-  let count = 0;
-  for (let ms = 0; ms < forMs; ms = performance.now() - startedAt) {
-    for (; count < (ms * WRITES_PER_SECOND) / 1000 && underWay.size < 256; count++) {
-      const done = insert.exec([Math.floor(Math.random() * ROOMS), performance.now()]);
-      underWay.add(done);
-      void done.then(() => underWay.delete(done));
-    }
-    await pause(1);
-  }
-  await Promise.all(underWay);
-  return count;
+  const room = (): number => Math.floor(Math.random() * ROOMS);
+  return writeEvenly(() => insert.exec([room(), performance.now()]), forMs);
 }

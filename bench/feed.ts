@@ -1,0 +1,211 @@
+/**
+ * What the change feed costs, and how quick it is, on three servers.
+ *
+ *   node --import=tsx bench/feed.ts inserts [SECONDS] [ROUNDS] [CHECKOUT]   64 connections, feed off and on; CHECKOUT is another control
+ *   node --import=tsx bench/feed.ts readers [SECONDS] [COUNT,COUNT…]        subscribers of a follower beside 1000 writes a second
+ *   node --import=tsx bench/feed.ts update [ROWS]                           one UPDATE of all rows, feed off and on
+ */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { tmpdir } from 'node:os';
+import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
+import { connect, type Database } from '../packages/client/src/index.ts';
+import { dqlited } from '../test/support/command-line.ts';
+import type { ServerProcess } from '../test/support/server-process.ts';
+import { until } from '../test/support/until.ts';
+import { writeEvenly } from './even-writes.ts';
+import { ourKind } from './kinds.ts';
+import { buildLoad, prepareTables, runLoad } from './load.ts';
+import { processorUs, watchMemory } from './processes.ts';
+import { surroundingsFor } from './surroundings.ts';
+import { ThreeServers } from './three-servers.ts';
+
+/** That of the load program. */
+const DATABASE = 'bench';
+const WARM_UP_MS = 2000;
+
+const [what = 'inserts', ...rest] = process.argv.slice(2);
+const endings: (() => Promise<void>)[] = [];
+try {
+  if (what === 'inserts') await inserts(Number(rest[0] ?? 3), Number(rest[1] ?? 5), rest[2]);
+  else if (what === 'readers') await readers(Number(rest[0] ?? 10), rest[1] ?? '0,1,100,1000');
+  else if (what === 'update') await update(Number(rest[0] ?? 1_000_000));
+  else throw new Error('the benchmarks are inserts, readers and update');
+} finally {
+  for (const end of endings.toReversed()) await end();
+}
+
+async function inserts(seconds: number, rounds: number, checkout?: string): Promise<void> {
+  buildLoad();
+  const contestants = [];
+  for (const name of ['off', 'on', ...(checkout === undefined ? [] : ['checkout'])]) {
+    const cluster = await start(name === 'checkout' ? checkout : undefined);
+    await prepareTables(cluster);
+    if (name === 'on') await switchOn(cluster);
+    contestants.push({ name, cluster, rates: [] as number[], costsUs: [] as number[] });
+  }
+  const cell = { workload: 'insert', connections: 64 } as const;
+  for (const { cluster } of contestants) await runLoad(cluster, cell, WARM_UP_MS);
+  for (let round = 0; round < rounds; round++) {
+    const order = round % 2 === 0 ? contestants : contestants.toReversed();
+    for (const { cluster, costsUs, rates } of order) {
+      const usedUs = () =>
+        cluster.servers.reduce((sum, one) => sum + processorUs(one.processId), 0);
+      const before = usedUs();
+      const report = await runLoad(cluster, cell, 1000 * seconds);
+      rates.push(report.operations / report.seconds);
+      costsUs.push((usedUs() - before) / report.operations);
+    }
+  }
+  print(
+    '| feed | inserts/s | ratio to off | processor time of the servers for an insert |\n|---|---|---|---|',
+  );
+  const control = contestants[0]?.rates ?? [];
+  for (const { costsUs, name, rates } of contestants) {
+    const ratios = rates.map((rate, round) => rate / (control[round] ?? 0));
+    const [least, median, most] = [0, 0.5, 1].map((part) => quantile(ratios, part).toFixed(2));
+    print(
+      `| ${name} | ${quantile(rates, 0.5).toFixed(0)} | ${median} (${least}-${most}) | ${quantile(costsUs, 0.5).toFixed(0)} us |`,
+    );
+  }
+}
+
+async function readers(seconds: number, counts: string): Promise<void> {
+  const cluster = await start();
+  const { follower, writer } = await rolesIn(cluster);
+  await writer.exec('CREATE TABLE messages (id INTEGER PRIMARY KEY, text)');
+  await switchOn(cluster);
+  const insert = writer.prepare('INSERT INTO messages VALUES (?, hex(randomblob(25)))');
+  let lastId = 0;
+  print(
+    '| subscribers | writes/s | acknowledgement to line, median / p99 | processor | memory |\n|---|---|---|---|---|',
+  );
+  for (const count of counts.split(',').map(Number)) {
+    const [acknowledgedAt, heardAt] = [new Map<number, number>(), new Map<number, number>()];
+    const write = async (): Promise<void> => {
+      const id = ++lastId;
+      await insert.exec([id]);
+      acknowledgedAt.set(id, performance.now());
+    };
+    const answers: IncomingMessage[] = [];
+    while (answers.length < count) answers.push(await subscribe(follower));
+    // The last subscriber is served last. The others read without parsing.
+    for (const answer of answers) answer.resume();
+    for (const input of answers.slice(-1)) {
+      createInterface({ input })
+        .on('error', () => {})
+        .on('line', (line) => {
+          for (const { key } of JSON.parse(line).changes) heardAt.set(key.id, performance.now());
+        });
+    }
+    await writeEvenly(write, WARM_UP_MS);
+    acknowledgedAt.clear();
+    const peaks = watchMemory([() => follower.residentBytes()]);
+    const [startedAt, usedUs] = [performance.now(), processorUs(follower.processId)];
+    const writes = await writeEvenly(write, 1000 * seconds);
+    const elapsedMs = performance.now() - startedAt;
+    const percent = (processorUs(follower.processId) - usedUs) / 10 / elapsedMs;
+    const [peak = 0] = peaks();
+    await until(
+      () => count === 0 || [...acknowledgedAt.keys()].every((id) => heardAt.has(id)),
+      () => 'the last subscriber has all writes',
+    );
+    if (answers.some(({ destroyed }) => destroyed)) throw new Error('a subscription has ended');
+    for (const answer of answers) answer.destroy();
+    const delaysMs = Array.from(acknowledgedAt, ([id, at]) => (heardAt.get(id) ?? 0) - at);
+    const [median, p99] = [0.5, 0.99].map((part) => quantile(delaysMs, part).toFixed(1));
+    const delay = count === 0 ? '' : `${median} / ${p99} ms`;
+    print(
+      `| ${count} | ${((1000 * writes) / elapsedMs).toFixed(0)} | ${delay} | ${percent.toFixed(0)} % | ${mebibytes(peak)} |`,
+    );
+  }
+  writer.close();
+}
+
+async function update(rows: number): Promise<void> {
+  print(
+    '| feed | seconds of the UPDATE | until its last line on a follower | peak memory of a server |\n|---|---|---|---|',
+  );
+  for (const isOn of [false, true]) {
+    const cluster = await start();
+    const { follower, writer } = await rolesIn(cluster);
+    const options = { timeoutMs: 600_000 };
+    const fill = `CREATE TABLE t (id INTEGER PRIMARY KEY, n, text);
+      INSERT INTO t SELECT value, 0, hex(randomblob(25)) FROM generate_series(1, ${rows})`;
+    await writer.exec(fill, [], options);
+    if (isOn) await switchOn(cluster);
+    const input = isOn ? await subscribe(follower) : undefined;
+    const peaks = watchMemory(cluster.servers.map((server) => () => server.residentBytes()));
+    const startedAt = performance.now();
+    const seconds = (): string => ((performance.now() - startedAt) / 1000).toFixed(1);
+    await writer.exec('UPDATE t SET n = n + 1', [], options);
+    const committed = seconds();
+    let changes = 0;
+    for await (const line of input ? createInterface({ input }) : []) {
+      changes += line.split('"op":"update"').length - 1;
+      if (changes > 0 && line.startsWith('{"cursor"')) break;
+    }
+    if (isOn && changes !== rows) throw new Error(`the feed has ${changes} changes`);
+    const heard = isOn ? seconds() : '';
+    if (!isOn) await pause(WARM_UP_MS);
+    print(
+      `| ${isOn ? 'on' : 'off'} | ${committed} | ${heard} | ${mebibytes(Math.max(...peaks()))} |`,
+    );
+    input?.destroy();
+    writer.close();
+    await cluster.stop();
+  }
+}
+
+async function start(checkout?: string): Promise<ThreeServers> {
+  const surroundings = await surroundingsFor({ networkDelayMs: 0, syncDelayMs: 0 }, tmpdir());
+  endings.push(() => surroundings.close());
+  const cluster = await ThreeServers.start(ourKind({ checkout }), surroundings);
+  endings.push(() => cluster.stop());
+  return cluster;
+}
+
+async function rolesIn(
+  cluster: ThreeServers,
+): Promise<{ follower: ServerProcess; writer: Database }> {
+  const leader = await cluster.leader();
+  const follower = cluster.servers.findLast(({ address }) => address !== leader) as ServerProcess;
+  return {
+    follower,
+    writer: await connect({ servers: [leader], database: DATABASE, connections: 64 }),
+  };
+}
+
+async function switchOn({ addresses }: ThreeServers): Promise<void> {
+  const { code, err } = await dqlited([
+    'database',
+    'set',
+    DATABASE,
+    'changes',
+    'on',
+    '-s',
+    addresses.join(','),
+  ]);
+  if (code !== 0) throw new Error(err);
+}
+
+async function subscribe({ address }: ServerProcess): Promise<IncomingMessage> {
+  const sent = request(`http://${address}/${DATABASE}/changes`, { agent: false }).end();
+  const [answer] = await once(sent, 'response');
+  if (answer.statusCode !== 200) throw new Error(`the feed has status ${answer.statusCode}`);
+  sent.on('error', () => {});
+  return answer;
+}
+
+function quantile(values: readonly number[], part: number): number {
+  return values.toSorted((a, b) => a - b)[Math.round(part * (values.length - 1))] ?? 0;
+}
+
+function mebibytes(bytes: number): string {
+  return `${Math.round(bytes / 1024 ** 2)} MiB`;
+}
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
