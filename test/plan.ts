@@ -7,6 +7,7 @@
 const longFiles = [
   'sim/',
   'judge/',
+  'feed/rebuild',
   'packaging/',
   'mixed/',
   'interop/',

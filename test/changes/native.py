@@ -1,7 +1,7 @@
 """Runs transactions in native SQLite, in WAL mode as C dqlite does. Prints a JSON line for each: the pages in the WAL, and the content afterwards.
 
 The input has `setup`, which runs before the file has a page, and `steps`. A step is a list of statements, of which any may fail, or {"import": statements}.
-With a file as a second argument, only the content of that file is printed.
+With a file as a second argument, only the content of that file is printed. With a third one, blobs count as their text in base64.
 """
 
 import base64
@@ -24,6 +24,8 @@ def shown(value):
         return str(value)
     if isinstance(value, float):
         return "real " + struct.pack(">d", value).hex()
+    if isinstance(value, bytes) and len(sys.argv) > 3:
+        value = base64.b64encode(value).decode()
     kind, data = ("text", value.encode()) if isinstance(value, str) else ("blob", value)
     return f"{kind} {data.hex()}" if len(data) <= 16 else f"{kind} {len(data)} {zlib.crc32(data)}"
 

@@ -1,0 +1,44 @@
+import { cp, readFile, truncate, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { parseCursor } from '../../src/feed/cursor.ts';
+import { FeedFolder } from '../../src/feed/folder.ts';
+import { batchOf, tableFilter } from '../../src/feed/lines.ts';
+import { decodeRecords } from '../../src/feed/record.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+
+/** The folder `changes` of a server, and the lines that a reader got from that server. */
+const fixture = join(import.meta.dirname, '../fixtures/changes-1');
+
+async function load(t, damage = async () => {}) {
+  const directory = await temporaryDirectory(t);
+  await cp(fixture, directory, { recursive: true });
+  await damage(join(directory, 'changes'));
+  const failures = [];
+  const folder = new FeedFolder(directory, (_, error) => failures.push(error.message));
+  return { feeds: await folder.load(), failures };
+}
+
+t.test('format 1 of the feed gives the lines that its server has sent', async (t) => {
+  const expected = await readFile(join(fixture, 'lines.jsonl'), 'utf8');
+  const { history } = parseCursor(JSON.parse(expected.split('\n')[0]).cursor);
+  const { feeds, failures } = await load(t);
+  const format = { key: '', isWanted: tableFilter(undefined), frame: () => ['', '\n'] };
+  let lines = '';
+  for (const segment of feeds[0].segments) {
+    lines += batchOf(format, history, await segment.read(0, decodeRecords)).bytes;
+  }
+  t.equal(lines, expected);
+  t.same(failures, []);
+});
+
+t.test('an index with another digit, and a short file, are reported and not used', async (t) => {
+  const changed = await load(t, async (folder) => {
+    const path = join(folder, 'index.json');
+    await writeFile(path, (await readFile(path, 'utf8')).replace('"to":', '"to":1'));
+  });
+  t.same(changed, { feeds: [], failures: ['the index has a wrong checksum'] });
+  const short = await load(t, (folder) => truncate(join(folder, '1'), 100));
+  t.same(short.feeds[0].segments, []);
+  t.same(short.failures, ['the file ends too early']);
+});
