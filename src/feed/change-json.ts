@@ -1,7 +1,7 @@
 import { jsonText } from '../base/json.ts';
 import type { Change, RowChange, SchemaChange, SqlValue } from '../changes/change.ts';
 import { jsonOf, jsonString } from '../formats/cells.ts';
-import { enclosed, joined, type Text } from '../formats/long-text.ts';
+import { enclosed, joined, PIECE_LENGTH, type Text } from '../formats/long-text.ts';
 
 /** The last event of a database. */
 export interface DatabaseDrop {
@@ -21,7 +21,13 @@ export function eventJson(event: FeedEvent): Text {
 
 function rowJson(change: RowChange): Text {
   const { columns, key, keyColumns, op, rowid, table } = change;
-  const members = [objectJson(`{"table":${jsonText(table)},"op":"${op}","key":`, keyColumns, key)];
+  const members = [
+    objectJson(
+      `{"table":${shortJson(table) ?? jsonText(table)},"op":"${op}","key":`,
+      keyColumns,
+      key,
+    ),
+  ];
   if (rowid !== undefined) members.push(`"rowid":${rowid}`);
   if (change.old !== undefined) members.push(objectJson('"old":', columns, change.old));
   if (change.new !== undefined) members.push(objectJson('"new":', columns, change.new));
@@ -50,12 +56,31 @@ function objectJson(opening: string, names: readonly string[], values: readonly 
     labels = names.map((name) => `${jsonText(name)}:`);
     labelsByNames.set(names, labels);
   }
+  let text = `${opening}{`;
+  for (const [at, label] of labels.entries()) {
+    const value = valueJson(values[at] ?? null);
+    if (typeof value !== 'string') return longObjectJson(opening, labels, values);
+    text += at === 0 ? label + value : `,${label}${value}`;
+  }
+  return `${text}}`;
+}
+
+function longObjectJson(
+  opening: string,
+  labels: readonly string[],
+  values: readonly SqlValue[],
+): Text {
   const members = labels.map((label, at) => enclosed(label, valueJson(values[at] ?? null), ''));
   return enclosed(`${opening}{`, joined(members, ','), '}');
 }
 
 function valueJson(value: SqlValue): Text {
   if (value === null || typeof value === 'bigint') return String(value);
-  if (typeof value === 'string') return jsonString(value);
+  if (typeof value === 'string') return shortJson(value) ?? jsonString(value);
   return jsonOf(typeof value === 'number' ? { type: 'float', value } : { type: 'blob', value });
+}
+
+/** Most texts are short, and printable ASCII without quotes and backslashes. Every server writes every value, so these skip the escaping. */
+function shortJson(text: string): string | undefined {
+  return text.length <= PIECE_LENGTH && /^[ !#-[\]-~]*$/.test(text) ? `"${text}"` : undefined;
 }
