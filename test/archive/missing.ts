@@ -18,6 +18,8 @@ export async function missingAt(
   const moment = Math.floor(asked - archive.ageMs);
   const toWallClock = Date.now() - performance.now();
   const expected = load.acknowledged.filter(({ endedAt }) => endedAt + toWallClock < moment - 1);
+  // On a busy machine the archive may be complete only up to a moment before the table was made.
+  if (expected.length === 0) return [];
   const path = (await restoredFiles(t, place, moment)).get('app') ?? '';
   const rows = new Set(sqlite3(path, 'SELECT value FROM load').split('\n').map(Number));
   return expected.map(({ value }) => value).filter((value) => !rows.has(value));
