@@ -180,3 +180,15 @@ t.test(
     await found.away.stop();
   },
 );
+
+t.test('a snapshot that arrives before the store is loaded is refused', async (t) => {
+  const disk = new MemoryDisk([directory]);
+  const server = new Server(disk);
+  const receive = () =>
+    server.store.receiveSnapshot(metaAt(1, 1), server.machine.takeSnapshot().chunks());
+  await t.rejects(receive(), /not loaded/);
+  t.strictSame(await disk.list(directory), []);
+  await server.start();
+  await t.resolves(receive());
+  await server.stop();
+});

@@ -50,6 +50,7 @@ export class SnapshotKeeper {
   #replacesDamage = false;
   /** See `OwnSnapshot`. */
   #neededFrom: Index | undefined;
+  #started = false;
   #stopped = false;
 
   constructor(deps: SnapshotKeeperDependencies) {
@@ -65,6 +66,7 @@ export class SnapshotKeeper {
     this.#arriving.found(names);
     const whole = snapshots.filter(({ damage }) => !damage).map(({ id }) => id);
     this.#files = new SnapshotFiles(disk, directory, whole);
+    this.#started = true;
     if (meta === undefined || fromCheckpoint) return;
     const data = await this.#files.open(meta);
     try {
@@ -106,6 +108,8 @@ export class SnapshotKeeper {
 
   /** See `RaftStore.receiveSnapshot`. */
   async receive(meta: SnapshotMeta, content: ArrivingContent): Promise<Snapshot> {
+    // A leader may send a snapshot at any time. The recovery would remove its temporary file.
+    if (!this.#started) throw new Error('the store is not loaded');
     const { checkpoint, directory, disk } = this.#deps;
     const store = (chunks: AsyncIterable<Uint8Array>, path?: string): Promise<StoredSnapshot> =>
       this.#store(leavingSpace(disk, directory, chunks), path);
