@@ -1,14 +1,14 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
 /** So many runs begin together. On a follower they share a question to the leader. */
-const BATCH_RUNS = 16;
+const BATCH_RUNS = 32;
 /** The next batch does not wait longer for a run, which then is on an SQL thread, or waits for a leader. */
 const BATCH_MS = 10;
 const MAX_REST_MS = 50;
 
 /**
- * Lets live queries run in the order of their changes. After each batch the queue rests for as long as the main thread was busy during
- * it. So live queries take about half of that thread at most, however many there are: under load they lag, and other clients do not.
+ * Lets live queries run in the order of their changes. After each batch the queue rests, until a third of the time since its start was
+ * free for other clients. So under load live queries lag, however many there are, and the server goes on answering.
  */
 export class RunQueue {
   readonly #waiting: (() => Promise<unknown>)[] = [];
@@ -27,7 +27,7 @@ export class RunQueue {
     // One commit often wakes many queries, one after the other.
     await new Promise(setImmediate);
     while (this.#waiting.length > 0) {
-      const before = performance.eventLoopUtilization().active;
+      const before = performance.eventLoopUtilization();
       const runs = this.#waiting.splice(0, BATCH_RUNS).map((run) => run());
       await new Promise((resolve) => {
         const timer = setTimeout(resolve, BATCH_MS);
@@ -35,7 +35,8 @@ export class RunQueue {
           .finally(() => clearTimeout(timer))
           .then(resolve);
       });
-      await pause(Math.min(performance.eventLoopUtilization().active - before, MAX_REST_MS));
+      const { active, idle } = performance.eventLoopUtilization(before);
+      await pause(Math.min(Math.max(active / 2 - idle, 0), MAX_REST_MS));
     }
     this.#isWorking = false;
   }

@@ -3,7 +3,6 @@ import { type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { createInterface } from 'node:readline';
 import type { Test } from 'tap';
 import { until } from './until.ts';
-import { ask } from './web-client.ts';
 
 /** A subscription over plain HTTP, which keeps all lines. */
 export class Subscriber {
@@ -56,7 +55,7 @@ export class Subscriber {
 
 /** The value of a metric. @param name with its labels */
 export async function metricOf(address: string, name: string): Promise<number> {
-  const { body } = await ask(`http://${address}/metrics`);
+  const body = await (await fetch(`http://${address}/metrics`)).text();
   const line = body.split('\n').find((one) => one.startsWith(`${name} `));
   return Number(line?.slice(name.length));
 }

@@ -7,7 +7,7 @@ import { named, type Row } from './rows.ts';
 import { connected, linesOf, type Source } from './subscription.ts';
 import type { Reading } from './values.ts';
 
-/** A server sends a heartbeat each second while it knows that it has the newest data. */
+/** A server sends heartbeats while it knows that it has the newest data. */
 const SILENCE_MS = 5000;
 
 /**
@@ -21,7 +21,7 @@ export async function* resultLines(
   format: 'json' | 'typed',
 ): AsyncGenerator<string> {
   const body = `{"sql":${JSON.stringify(sql)},"args":[${values.map(argumentOf).join()}]}`;
-  const request = () => ({ path: `live?format=${format}&heartbeat=1s`, body });
+  const request = () => ({ path: `live?format=${format}&heartbeat=1500ms`, body });
   let newest: string | undefined;
   let given: string | undefined;
   let failure: { readonly error: unknown } | undefined;

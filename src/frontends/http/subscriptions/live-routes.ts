@@ -49,7 +49,10 @@ async function answerLive(exchange: Exchange, deps: LiveRoutesDependencies): Pro
       if (query.isCurrent) stream.heartbeat();
     }, heartbeatMs);
     try {
-      await query.follow(identity, stream.signal, (line) => stream.send(line));
+      await query.follow(identity, stream.signal, (line) => {
+        timer.refresh();
+        return stream.send(line);
+      });
     } finally {
       clearInterval(timer);
     }
