@@ -159,7 +159,7 @@ t.test(
   async (t) => {
     const folder = await temporaryDirectory(t);
     const authority = await TestAuthority.create(folder);
-    const { files, texts } = await authority.issue('server', true);
+    const { files, flags, texts } = await authority.issue('server', true);
     const shop = await authority.issue('shop', false);
     const signer = new TokenSigner();
     const [, keyFile = ''] = signer.flagsWith(join(folder, 'key'));
@@ -194,7 +194,11 @@ t.test(
     try {
       const loops = clients.map((client) => client.live('SELECT v FROM t'));
       for (const loop of loops) t.strictSame((await loop.next()).value, []);
+      await dqlited(['database', 'set', '-s', embedded.address, ...flags, 'app', 'changes', 'on']);
+      const feeds = clients.map((client) => client.changes({ initial: 'rows' }));
+      for (const feed of feeds) t.match((await feed.next()).value, { changes: { length: 0 } });
       await own.exec('INSERT INTO t VALUES (1)');
+      for (const feed of feeds) t.match((await feed.next()).value, { changes: [{ new: { v: 1 } }] });
       for (const loop of loops) t.strictSame((await loop.next()).value, [{ v: 1 }]);
       await t.rejects(first(as({ tls }).live('SELECT 1')), { reason: 'LOGIN_NEEDED' });
       await t.rejects(first(as({}).live('SELECT 1')), { code: 'misuse', message: /only TLS/ });
@@ -212,6 +216,24 @@ function watch(t: Test, ...args: string[]): () => Promise<string> {
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   return async () => (await lines.next()).value;
 }
+
+t.test('changes and dqlited watch read the feed of a server', async (t) => {
+  await t.rejects(first(database.changes()), { reason: 'CHANGES_OFF' });
+  await dqlited(['database', 'set', '-s', server.address, 'my app', 'changes', 'on']);
+  const start = await first(database.changes({ heartbeats: true }));
+  await database.exec(`BEGIN; CREATE TABLE big (id INTEGER PRIMARY KEY, v);
+    INSERT INTO big SELECT 9007199254740992 + value, hex(zeroblob(500)) FROM generate_series(1, 1000); COMMIT`);
+  await database.exec('UPDATE big SET v = 1.0 WHERE id = 9007199254740993');
+
+  const commit = await first(database.changes({ after: start?.cursor }));
+  t.equal(commit?.changes.length, 1001, 'a transaction of several lines is one commit');
+  t.match(commit?.changes.slice(0, 2), [
+    { op: 'create', type: 'table', name: 'big' },
+    { op: 'insert', table: 'big', key: { id: 9007199254740993n } },
+  ]);
+  const next = watch(t, '--after', commit?.cursor ?? '', '--tables', 'big');
+  t.match(await next(), /^{"cursor":.*"new":{"id":9007199254740993,"v":1.0}}\]}$/);
+});
 
 t.test('dqlited watch prints each result, and explains mistakes', async (t) => {
   const next = watch(t, 'SELECT count(*) AS n FROM t');

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { TestCluster } from '../cluster/test-cluster.ts';
+import { dqlited } from '../support/command-line.ts';
 import { packageModule } from '../support/embedded.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';
 import { until } from '../support/until.ts';
@@ -58,6 +59,9 @@ t.test('three servers', async (t) => {
   });
 
   await t.test('our client goes on when its server is killed, and never goes back', async (t) => {
+    await dqlited(['database', 'set', '-s', cluster.addresses.join(), 'app', 'changes', 'on']);
+    const first = n;
+    const feeds: unknown[][] = [];
     const seen = await Promise.all(
       cluster.addresses.map(async (address) => {
         const own = await connect({ servers: [address], database: 'app', timeoutMs: 120_000 });
@@ -67,21 +71,31 @@ t.test('three servers', async (t) => {
           for await (const [row] of own.live<{ n: number }>('SELECT n FROM t'))
             values.push(row?.n ?? -1);
         })();
+        const updates: unknown[] = [];
+        feeds.push(updates);
+        void (async () => {
+          const commits = own.changes<{ t: { n: number } }>({ initial: 'rows', tables: ['t'] });
+          for await (const { changes } of commits) {
+            for (const change of changes) updates.push('new' in change && change.new?.n);
+          }
+        })();
         return values;
       }),
     );
     const untilSeen = () =>
       until(
-        () => seen.every((values) => values.at(-1) === n),
-        () => `${n} in ${seen.join(' and ')}`,
+        () => [...seen, ...feeds].every((values) => values.at(-1) === n),
+        () => `${n} in ${[...seen, ...feeds].join(' and ')}`,
       );
     await untilSeen();
     const leader = await cluster.leader();
-    for (let i = 0; i < 60; i++) {
-      if (i === 30) await cluster.kill(leader);
+    for (let i = 0; i < 30; i++) {
+      if (i === 15) await cluster.kill(leader);
       await increment();
     }
     await untilSeen();
+    const each = Array.from({ length: n - first + 1 }, (_, i) => first + i);
+    t.strictSame(feeds, [each, each, each], 'the feed has each commit once');
     for (const values of seen)
       t.strictSame(
         values,

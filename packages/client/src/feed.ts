@@ -1,5 +1,6 @@
 import type { Change, Commit } from './commit.ts';
 import { fromWire } from './conversions.ts';
+import { ClientError } from './errors.ts';
 import { type JsonValue, parseExactly, wireValueOf } from './json-values.ts';
 import type { ChangesOptions } from './options.ts';
 import { named } from './rows.ts';
@@ -41,7 +42,8 @@ export async function* commitLines(
     const query = new URLSearchParams();
     if (cursor !== undefined) query.set('after', cursor);
     else if (initial !== undefined) query.set('initial', initial);
-    if (tables !== undefined) query.set('tables', tables.join());
+    if (tables?.length === 0) throw new ClientError('misuse', 'the option `tables` names no table');
+    for (const table of tables ?? []) query.append('tables', table);
     return { path: `changes?${query}` };
   };
   let lines: FeedLine[] = [];
