@@ -198,7 +198,8 @@ t.test(
       const feeds = clients.map((client) => client.changes({ initial: 'rows' }));
       for (const feed of feeds) t.match((await feed.next()).value, { changes: { length: 0 } });
       await own.exec('INSERT INTO t VALUES (1)');
-      for (const feed of feeds) t.match((await feed.next()).value, { changes: [{ new: { v: 1 } }] });
+      for (const feed of feeds)
+        t.match((await feed.next()).value, { changes: [{ new: { v: 1 } }] });
       for (const loop of loops) t.strictSame((await loop.next()).value, [{ v: 1 }]);
       await t.rejects(first(as({ tls }).live('SELECT 1')), { reason: 'LOGIN_NEEDED' });
       await t.rejects(first(as({}).live('SELECT 1')), { code: 'misuse', message: /only TLS/ });
