@@ -15,6 +15,7 @@ const pages = [
   'databases',
   'databases/shop',
   'databases/shop/orders',
+  `databases/shop/${'long_name_'.repeat(10)}`,
   'sql/shop',
   'activity',
   'members',

@@ -56,7 +56,10 @@ function Sessions({ mayEnd }: { mayEnd: boolean }) {
         empty="No statement runs, and no transaction is open."
         columns={[
           { title: 'For', isNumber: true, cell: ({ forMs }) => time(forMs) },
-          { title: 'Database', cell: ({ database }) => database ?? '–' },
+          {
+            title: 'Database',
+            cell: ({ database }) => <span class="long-name">{database ?? '–'}</span>,
+          },
           { title: 'Statement', cell: (session) => <Doing session={session} /> },
           { title: 'State', cell: stateOf },
           {
@@ -139,7 +142,11 @@ function SlowStatements() {
             minor: true,
             cell: ({ longestMs }) => time(longestMs),
           },
-          { title: 'Database', minor: true, cell: ({ database }) => database },
+          {
+            title: 'Database',
+            minor: true,
+            cell: ({ database }) => <span class="long-name">{database}</span>,
+          },
           { title: 'Statement', cell: (text) => <Explained text={text} /> },
           { title: 'Last', minor: true, cell: ({ lastAt }) => clock(lastAt) },
         ]}
