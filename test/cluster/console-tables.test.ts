@@ -194,7 +194,7 @@ t.test(
       await click('New database');
       await field('Name').fill('shop');
       await click('Create');
-      await page.getByText('exists already').waitFor();
+      await page.getByText('there is a database "shop" already').waitFor();
       await field('Name').fill('empty');
       await finish('Create');
       await page.getByText('This database has no tables').waitFor();

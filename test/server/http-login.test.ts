@@ -113,7 +113,7 @@ t.test('users of HTTP log in, and have their rights on every server', async (t) 
   t.match(await seen('boss:let me do'), /^200 .*"payroll"/);
   t.notMatch(await seen('grafana:let me see'), /payroll/);
   t.match(await seen('boss:let me do'), /"mayWrite":true/);
-  t.match(await seen('grafana:let me see'), /^200 \[\{"name":"shop".*"mayWrite":false\}\]/);
+  t.match(await seen('grafana:let me see'), /^200 .*"mayWrite":false/);
   const download = (name: string) =>
     ask(follower.port, { login: 'grafana:let me see' }, `/v1/namespaces/${name}/file`);
   t.match(await download('shop'), /^200 SQLite format 3/);

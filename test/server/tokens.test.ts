@@ -82,7 +82,7 @@ t.test('every route answers each kind of token as it should', async (t) => {
       if (needs === 'nothing' && method === 'POST') wanted = /^(403|no data)(,\1){5}$/;
       else if (isOpen.test(path)) wanted = /^(no data|names)(,(no data|names)){5}$/;
       else if (runsSql) wanted = /401,401,401,403,reads,writes/;
-      else if (path.endsWith('/live')) wanted = /401,401,401,403,no data,no data/;
+      else if (/\/(live|changes)$/.test(path)) wanted = /401,401,401,403,no data,no data/;
       else if (method === 'GET' && /\/(dump|file)$/.test(path))
         wanted = /401,401,401,403,reads,reads/;
       else if (method !== 'GET' || /log|settings/.test(path)) wanted = /401,401,401,403,403,403/;
