@@ -1,4 +1,5 @@
 import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { dqlited } from '../support/command-line.ts';
 import { MixedCluster } from './mixed-cluster.ts';
@@ -17,6 +18,10 @@ t.test(
     await cluster.lead(c);
     await cluster.remove(first);
     t.match(await run('set', 'app', 'changes', 'off'), { code: 1, err: /does not know settings/ });
+    const database = await connect({ servers: [c.address], database: 'app' });
+    const insert = (tx) => tx.exec('INSERT INTO t VALUES (0)');
+    t.match(await database.transaction(insert, { mode: 'concurrent' }), { rowsAffected: 1 });
+    database.close();
     for (let i = 0; i < 60; i++) await cluster.transaction('app', ['INSERT INTO t VALUES (1)']);
     await cluster.lead(await cluster.add('dqlited'));
     t.match(await run('get', 'app'), { out: /transactions +concurrent\nchanges +on/ });

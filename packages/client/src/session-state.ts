@@ -2,7 +2,7 @@ import type { DatabaseConnection } from './database-connection.ts';
 import type { Limit } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
-import { isLeaderGone, notExecuted, partlyExecuted } from './repeating.ts';
+import { isConflict, isLeaderGone, notExecuted, partlyExecuted } from './repeating.ts';
 import { isStillOpen, rollBack } from './transaction-probe.ts';
 
 /** The open savepoints, the oldest first. A transaction that BEGIN has begun is the first one, and has no name. */
@@ -123,6 +123,9 @@ export class SessionState {
       if (this.inTransaction) return this.#lostIn(statements, told);
       return statements.every(endsWithConnection) ? notExecuted(told) : told;
     }
+    // A transaction that has lost refuses its later statements until it is ended. The probe below would end it, and they would commit alone.
+    const ends = statements.some(({ control }) => control?.action === 'commit');
+    if (this.inTransaction && isConflict(error) && !ends) return told;
     if (!this.inTransaction) {
       if (statements.length > 1 && statements.some((one) => one.control))
         await rollBack(connection);

@@ -4,7 +4,7 @@ import { ClientError } from './errors.ts';
 import { type FirstRows, whenEnded } from './first-rows.ts';
 import { refuseInTransaction } from './lasting-effects.ts';
 import { type Call, Queries } from './queries.ts';
-import { isConflict, notExecuted } from './repeating.ts';
+import { notExecuted } from './repeating.ts';
 import type { Loan } from './sharing.ts';
 import { isStillOpen } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
@@ -46,12 +46,7 @@ export class Transaction extends Queries {
         () => true,
         () => false,
       );
-      if (isOpen) {
-        await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`).catch((failure: unknown) => {
-          // A conflict takes the savepoints with it.
-          if (![...this.#failures].some(isConflict)) throw failure;
-        });
-      }
+      if (isOpen) await this.exec(`ROLLBACK TO ${name}; RELEASE ${name}`);
       throw error;
     }
   }
