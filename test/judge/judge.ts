@@ -26,6 +26,12 @@ class World {
     return new World(this.#native, await this.#native.create(this.#id), this);
   }
 
+  async fork(): Promise<World> {
+    const fork = new World(this.#native, await this.#native.fork(this.#id), this);
+    fork.inTransaction.clear();
+    return fork;
+  }
+
   async run(
     session: string,
     { sql, nativeSql = sql, args, refusal }: Statement,
@@ -111,6 +117,11 @@ export class Judge {
 
   static async create(native: NativeSqlite): Promise<Judge> {
     return new Judge(new World(native, await native.create()));
+  }
+
+  /** A judge for the committed content, without any session. Call this while no outcome is in doubt. */
+  async fork(): Promise<Judge> {
+    return new Judge(await (this.#worlds[0] as World).fork());
   }
 
   inTransaction(session: string): boolean {

@@ -49,6 +49,16 @@ class World:
             answer = {"error": "wrong parameters" if is_binding else str(error)}
         return {**answer, "inTransaction": connection.in_transaction}
 
+    def fork(self):
+        """A world with the committed content, and without the sessions. Such a world cannot be copied."""
+        other = World()
+        other.chances = itertools.count(next(self.chances))
+        source, target = self.connect(), other.connect()
+        source.backup(target)
+        source.close()
+        other.connections["fork"] = target
+        return other
+
     def remove(self):
         for connection in self.connections.values():
             connection.close()
@@ -63,6 +73,9 @@ def answer(action, world, session=None, sql=None, args=(), original=None):
         return worlds[world].run(session, sql, args)
     if action == "remove":
         worlds.pop(world).remove()
+        return {}
+    if action == "fork":
+        worlds[world] = worlds[original].fork()
         return {}
     worlds[world] = World()
     for step in worlds[original].history if original is not None else ():

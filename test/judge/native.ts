@@ -41,6 +41,13 @@ export class NativeSqlite {
     return world;
   }
 
+  /** Makes a world with the committed content of `original`. That is quicker than a copy. */
+  async fork(original: number): Promise<number> {
+    const world = this.#worlds++;
+    await this.#ask({ action: 'fork', world, original });
+    return world;
+  }
+
   run(world: number, session: string, sql: string, args: readonly Value[] = []) {
     return this.#ask({ action: 'run', world, session, sql, args });
   }

@@ -164,8 +164,12 @@ class BlockMaker {
       ['begin deferred transaction', 'END'],
       ['SAVEPOINT outer_one', 'RELEASE outer_one'],
       ['BEGIN', 'ROLLBACK'],
+      ['BEGIN CONCURRENT', 'COMMIT'],
+      ['begin concurrent transaction', 'END'],
     ] as const);
-    return [plain(begin), ...body, plain(end)];
+    // Nobody else writes meanwhile. `Race` has concurrent transactions that meet.
+    const nativeSql = begin.replace(/ concurrent/i, '');
+    return [{ sql: begin, nativeSql }, ...body, plain(end)];
   }
 
   /** Statements for one request. Half of the scripts can be sent as one text. */

@@ -34,7 +34,7 @@ export class Clients {
   async stop(): Promise<void> {
     this.#stopped = true;
     await Promise.all(this.#work);
-    const connection = await this.#connect();
+    const connection = await connectToLeader(this.#ports, 'app');
     const begunAt = performance.now();
     const rows = await connection.query('SELECT id, items FROM lists');
     connection.close();
@@ -47,25 +47,13 @@ export class Clients {
   async #client(name: string): Promise<void> {
     const names = Object.keys(kinds);
     while (!this.#stopped) {
-      const connection = await this.#connect();
+      const connection = await connectToLeader(this.#ports, 'app');
       let usable = true;
       while (usable && !this.#stopped) {
         const kind = names[Math.floor(Math.random() * names.length)] ?? '';
         usable = await this.#carryOut(connection, kind, name);
       }
       connection.close();
-    }
-  }
-
-  /** Connects to the leader. */
-  async #connect(): Promise<SqlConnection> {
-    for (let i = 0; ; i++) {
-      const ports = this.#ports();
-      try {
-        return await SqlConnection.open(ports[i % ports.length] ?? 0, 'app');
-      } catch {
-        await new Promise((resolve) => setTimeout(resolve, 20));
-      }
     }
   }
 
@@ -115,6 +103,21 @@ export class Clients {
     return Array.from({ length: count }, () => {
       return all.splice(Math.floor(Math.random() * all.length), 1)[0] ?? first;
     });
+  }
+}
+
+/** Tries one server after the other until one opens the database. */
+export async function connectToLeader(
+  portsNow: () => readonly number[],
+  database: string,
+): Promise<SqlConnection> {
+  for (let i = 0; ; i++) {
+    const ports = portsNow();
+    try {
+      return await SqlConnection.open(ports[i % ports.length] ?? 0, database);
+    } catch {
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
   }
 }
 

@@ -5,10 +5,12 @@ import { SqlConnection } from '../support/sql-connection.ts';
 import { violationsOf } from './check.ts';
 import { Clients } from './clients.ts';
 import { kinds } from './kinds.ts';
+import { RuleClients } from './rule-clients.ts';
+import { rules } from './rules.ts';
 
 const seconds = numberSetting('SERIALIZABILITY_SECONDS', { short: 8, full: 25 });
 
-t.setTimeout(seconds * 1000 + 120_000);
+t.setTimeout(seconds * 1000 + 300_000);
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -40,20 +42,25 @@ t.test('transactions of all kinds have an order, whatever happens to the servers
   const setUp = await SqlConnection.open((await cluster.leader()).process.port, 'app');
   await setUp.exec('CREATE TABLE lists (id INTEGER PRIMARY KEY, items TEXT, filler BLOB)');
   setUp.close();
-  const clients = new Clients(8, () => cluster.nodes.map(({ process }) => process.port));
+  const ports = () => cluster.nodes.map(({ process }) => process.port);
+  const clients = new Clients(8, ports);
+  const ruleClients = new RuleClients(ports);
   const end = performance.now() + seconds * 1000;
-  const allKinds = Object.keys(kinds).length;
-  for (let i = 0; performance.now() < end || clients.succeeded.size < allKinds; i++) {
+  const allKinds = Object.keys(kinds).length + Object.keys(rules).length;
+  const succeededKinds = () => clients.succeeded.size + ruleClients.kept.size;
+  for (let i = 0; performance.now() < end || succeededKinds() < allKinds; i++) {
     await pause(3000);
     await faults[i % faults.length]?.(cluster, await cluster.leader());
   }
-  await clients.stop();
+  await Promise.all([clients.stop(), ruleClients.stop()]);
   const { errors, history, succeeded } = clients;
   t.comment(
     `${history.length} transactions`,
     Object.fromEntries(succeeded),
     Object.fromEntries(errors),
+    ruleClients.outcomes,
   );
+  t.strictSame(ruleClients.broken.slice(0, 3), [], 'concurrent transactions keep every rule');
   const violations = violationsOf(history);
   t.strictSame(violations.slice(0, 3), [], `${violations.length} violations`);
 });

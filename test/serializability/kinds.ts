@@ -29,6 +29,8 @@ const append = (
 const read = (condition: string): string =>
   `SELECT id, items FROM lists WHERE id IN (?1, ?2, ?3) AND ${condition}`;
 
+const concurrently = 'BEGIN CONCURRENT';
+
 /** The transactions that clients make, by name. */
 export const kinds: Readonly<Record<string, (attempt: Attempt) => Promise<void>>> = {
   'an append': (attempt) => appendTo(attempt, 'true'),
@@ -41,6 +43,9 @@ export const kinds: Readonly<Record<string, (attempt: Attempt) => Promise<void>>
   'a transaction': (attempt) => several(attempt, 'BEGIN', 'true'),
   'an immediate transaction': (attempt) => several(attempt, 'BEGIN IMMEDIATE', 'true'),
   'a transaction with long statements': (attempt) => several(attempt, 'BEGIN', afterLong),
+  'a concurrent transaction': (attempt) => several(attempt, concurrently, 'true'),
+  'a concurrent transaction with long statements': (attempt) =>
+    several(attempt, concurrently, afterLong),
 };
 
 function noteAppend({ nextValue, steps }: Attempt, list: number): number {
@@ -116,10 +121,12 @@ async function appendIfPossible(attempt: Attempt, condition: string): Promise<vo
 
 async function several(attempt: Attempt, begin: string, condition: string): Promise<void> {
   const { connection } = attempt;
+  // A concurrent transaction that has lost cannot go on.
+  const write = begin === concurrently ? appendTo : appendIfPossible;
   attempt.isOpen = true;
   await connection.exec(begin);
   for (let left = 1 + Math.floor(Math.random() * 4); left > 0; left--) {
-    if (Math.random() < 0.5) await appendIfPossible(attempt, left === 1 ? condition : 'true');
+    if (Math.random() < 0.5) await write(attempt, left === 1 ? condition : 'true');
     else await readThree(attempt, left === 1 ? condition : 'true');
   }
   attempt.isOpen = false;

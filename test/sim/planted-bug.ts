@@ -18,6 +18,8 @@ export interface PlantedBug {
   readonly forming?: true;
   /** The bug is in the client library: its seeds run the world `once`. */
   readonly once?: true;
+  /** The bug is in concurrent transactions: its seeds are those of the world `concurrent` whose rule has this text in its name. */
+  readonly rule?: string;
   /** How many seeds are enough to find the bug. Every test run looks for the bugs that have this number. */
   readonly within?: number;
 }

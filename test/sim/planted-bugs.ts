@@ -1,5 +1,6 @@
 import type { PlantedBug } from './planted-bug.ts';
 import { clientBugs } from './planted-client-bugs.ts';
+import { concurrentBugs } from './planted-concurrent-bugs.ts';
 import { formingBugs } from './planted-forming-bugs.ts';
 import { raftBugs } from './planted-raft-bugs.ts';
 import { sqlBugs } from './planted-sql-bugs.ts';
@@ -14,4 +15,5 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   ...threadBugs,
   ...formingBugs,
   ...clientBugs,
+  ...concurrentBugs,
 };

@@ -1,3 +1,4 @@
+import { ruleOfSeed } from '../serializability/rules.ts';
 import { plant } from './plant.ts';
 import { plantedBugs } from './planted-bugs.ts';
 
@@ -14,9 +15,10 @@ let found: { seed: number; seeds: number; error: string } | undefined;
 const step = bug.step ?? 1;
 for (let seeds = Number(first); seeds <= Number(last); seeds++) {
   const seed = seeds * step;
+  if (bug.rule !== undefined && !ruleOfSeed(seed).includes(bug.rule)) continue;
   const outcome = bug.forming
     ? await runForming(seed, 3, true)
-    : await runSeed(seed, 0, bug.once && 'once');
+    : await runSeed(seed, 0, bug.rule ? 'concurrent' : bug.once && 'once');
   if (outcome.kind === 'passed') continue;
   found = { seed, seeds, error: String(outcome.error) };
   break;

@@ -2,6 +2,7 @@ import type { ServerId } from '../../src/base/ids.ts';
 import type { Random } from '../../src/base/random.ts';
 import { openFlag } from '../../src/protocol/open-flags.ts';
 import type { Response } from '../../src/protocol/responses.ts';
+import { rules, type Sql, tryRule } from '../serializability/rules.ts';
 import { request } from '../support/wire.ts';
 import { GatewayConnection, NoAnswer } from './gateway-connection.ts';
 import { type Begun, Histories } from './histories.ts';
@@ -38,7 +39,8 @@ class Refused extends Error {
 /**
  * Clients that send requests of the dqlite protocol to the gateways. They look for the leader, then read and write two
  * tables. `registers` holds one value for each register. `journal` gets a new line in the same transaction as some of the
- * writes: each acknowledged line must be there once, and no refused line.
+ * writes: each acknowledged line must be there once, and no refused line. With a `rule` their transactions take no lock, and most of them
+ * are those of the rule: see `rules.ts`.
  */
 export class SqlClients implements Clients {
   readonly #clock: VirtualClock;
@@ -48,6 +50,9 @@ export class SqlClients implements Clients {
   readonly #histories: Histories;
   /** The random source of clients that read from any server. Undefined: there are none. */
   readonly #followerReads: Random | undefined;
+  readonly #begin: Buffer;
+  readonly #rule: string | undefined;
+  readonly #schema: string;
   #calm = false;
   #hasSchema = false;
   #lines = 0;
@@ -60,7 +65,7 @@ export class SqlClients implements Clients {
   constructor(
     clock: VirtualClock,
     random: Random,
-    options: ClientOptions,
+    options: ClientOptions & { readonly rule: string | undefined },
     hosts: readonly Host<SqlService>[],
     followerReads: Random | undefined,
   ) {
@@ -70,6 +75,10 @@ export class SqlClients implements Clients {
     this.#options = options;
     this.#hosts = hosts;
     this.#histories = new Histories(options.registers);
+    const { rule } = options;
+    this.#rule = rule;
+    this.#begin = request.execSql(rule === undefined ? 'BEGIN' : 'BEGIN CONCURRENT');
+    this.#schema = rule === undefined ? schema : `${schema};${rules[rule]?.schema}`;
   }
 
   get acknowledged(): number {
@@ -175,7 +184,7 @@ export class SqlClients implements Clients {
       connection = this.#dial(this.#hosts.find((host) => host.id === leader.id));
     }
     await this.#call(connection, request.open('main.db'));
-    if (!this.#hasSchema) await this.#call(connection, request.execSql(schema));
+    if (!this.#hasSchema) await this.#call(connection, request.execSql(this.#schema));
     this.#hasSchema = true;
     return connection;
   }
@@ -186,6 +195,9 @@ export class SqlClients implements Clients {
   }
 
   async #operate(connection: GatewayConnection): Promise<void> {
+    // After the last fault the world counts the writes to registers.
+    const triesRule = this.#rule !== undefined && !this.#calm && this.#random.int(0, 3) > 0;
+    if (triesRule) return this.#tryRule(connection, this.#rule);
     const register = this.#anyRegister();
     const inTransaction = this.#random.int(0, 99) < 40;
     const readPercent = this.#calm ? 30 : this.#options.readPercent;
@@ -197,6 +209,14 @@ export class SqlClients implements Clients {
     const begun = this.#histories.begin('write', register, this.#clock.now());
     if (inTransaction) await this.#writeWithLine(connection, begun);
     else await this.#finish(connection, begun, upsert(begun));
+  }
+
+  async #tryRule(connection: GatewayConnection, name: string): Promise<void> {
+    const sql: Sql = {
+      exec: (text) => this.#call(connection, request.execSql(text)),
+      numbers: (text) => this.#column(connection, request.querySql(text)),
+    };
+    await tryRule(name, sql, this.#random, ++this.#lines);
   }
 
   #anyRegister(): number {
@@ -217,9 +237,11 @@ export class SqlClients implements Clients {
   async #writeWithLine(connection: GatewayConnection, begun: Begun): Promise<void> {
     const line = ++this.#lines;
     try {
-      await this.#call(connection, request.execSql('BEGIN'));
-      await this.#call(connection, request.execSql('INSERT INTO journal VALUES (?)', [line]));
-      await this.#call(connection, upsert(begun));
+      await this.#call(connection, this.#begin);
+      const writes = [request.execSql('INSERT INTO journal VALUES (?)', [line]), upsert(begun)];
+      // The line takes the lock, because SQLite chooses its rowid: so the transaction takes it half-way.
+      if (this.#rule !== undefined) writes.reverse();
+      for (const write of writes) await this.#call(connection, write);
     } catch (error) {
       // The client has not sent COMMIT: the transaction cannot have happened.
       this.#histories.forget(begun);
@@ -240,7 +262,7 @@ export class SqlClients implements Clients {
     register: number,
     inTransaction: boolean,
   ): Promise<void> {
-    if (inTransaction) await this.#call(connection, request.execSql('BEGIN'));
+    if (inTransaction) await this.#call(connection, this.#begin);
     const begun = this.#histories.begin('read', register, this.#clock.now());
     const sql = 'SELECT value FROM registers WHERE id = ?';
     const [value] = await this.#column(connection, request.querySql(sql, [register]));

@@ -33,8 +33,8 @@ export function coarse(random: Random): Random {
 
 /** The settings of a simulated cluster, which its seed decides before the run begins. */
 export interface WorldSettings {
-  /** `registers`: a small and fast state machine. `sql`: the real gateway and databases. `once`: the same with the client library. */
-  readonly kind: 'registers' | 'sql' | 'once';
+  /** `registers`: a small and fast state machine. `sql`: the real gateway and databases. `once`: the same with the client library. `concurrent`: with concurrent transactions. */
+  readonly kind: 'registers' | 'sql' | 'once' | 'concurrent';
   /** How long the run has faults. */
   readonly faultyMs: number;
   readonly hosts: readonly HostSettings[];

@@ -2,6 +2,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { describeEntry } from '../../src/raft/describe.ts';
 import type { Applied, Persist } from '../../src/raft/events.ts';
 import type { ServerId, SnapshotMeta } from '../../src/raft/types.ts';
+import { ruleOfSeed } from '../serializability/rules.ts';
 import { emptyChain, sameChain } from './chain.ts';
 import { Checkers } from './checkers.ts';
 import { describePersist } from './describe-persist.ts';
@@ -92,7 +93,7 @@ export class World implements Surroundings {
     this.#settings = withWitness(drawSettings(this.#random, kind), seed);
     const clock = this.#clock;
     this.#network = this.#createNetwork();
-    const { hosts, clients } = kind === 'registers' ? this.#registers() : this.#sql(kind);
+    const { hosts, clients } = kind === 'registers' ? this.#registers() : this.#sql(kind, seed);
     this.#hosts = hosts;
     for (const host of hosts) {
       host.disk.onChange = (kind) => this.#nemesis.changingNames(host, kind);
@@ -329,7 +330,7 @@ export class World implements Surroundings {
     };
   }
 
-  #sql(kind: 'sql' | 'once'): { hosts: Host[]; clients: Clients } {
+  #sql(kind: WorldSettings['kind'], seed: number): { hosts: Host[]; clients: Clients } {
     const followerReads = this.#followerReads;
     const hosts: Host<SqlService>[] = this.#settings.hosts.map((one) => {
       const random = this.#fork();
@@ -346,9 +347,10 @@ export class World implements Surroundings {
       this.#restoreGlobals = simulateGlobals(this.#clock, this.#fork());
       return { hosts, clients: new OnceClients(this.#clock, this.#fork(), clients, hosts) };
     }
+    const options = { ...clients, rule: kind === 'concurrent' ? ruleOfSeed(seed) : undefined };
     return {
       hosts,
-      clients: new SqlClients(this.#clock, this.#fork(), clients, hosts, followerReads),
+      clients: new SqlClients(this.#clock, this.#fork(), options, hosts, followerReads),
     };
   }
 

@@ -1,0 +1,82 @@
+import type { PlantedBug } from './planted-bug.ts';
+
+const transaction = 'src/gateway/execution/concurrent-transaction.ts';
+
+/** Bugs in concurrent transactions. `test/serializability/rules.ts` has the rules that they break. */
+export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
+  'a concurrent transaction runs again without its reads': {
+    file: transaction,
+    patches: [
+      {
+        find: '      if (isUnchanged && !mayStay) record.buffer.dropChecks();\n',
+        replace: '      record.buffer.dropChecks();\n',
+      },
+    ],
+    why: 'write skew: two transactions each change what the other has read',
+    rule: 'write skew',
+    within: 240,
+  },
+  'a repeated read may find more rows than before': {
+    file: 'src/sql/thread/repetition.ts',
+    patches: [
+      {
+        find: 'if (seen.digest !== before.digest || seen.rowCount !== before.rowCount)',
+        replace: 'if (seen.digest !== before.digest && seen.rowCount <= before.rowCount)',
+      },
+    ],
+    why: 'phantoms: a transaction commits although a row has appeared in a range that it has read',
+    rule: 'phantoms',
+    within: 240,
+  },
+  "pages from SQLite's cache do not count as touched": {
+    file: 'src/vfs/files/main-file.ts',
+    patches: [{ find: '    if (touched !== undefined) this.#dropsCache = true;\n', replace: '' }],
+    why: 'a transaction commits although a page has changed that an earlier one left in the cache',
+    rule: 'lost updates',
+    within: 240,
+  },
+  'a concurrent transaction runs again without foreign keys': {
+    file: transaction,
+    patches: [
+      {
+        find: '        repeatStatement(connection, text, format);\n',
+        // SQLite forgets the violations that this pragma has deferred when it is switched off.
+        replace: `        connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = ON')).statement?.finalize();
+        repeatStatement(connection, text, format);
+        connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = OFF')).statement?.finalize();\n`,
+      },
+    ],
+    why: 'a child is committed whose parent another transaction has deleted',
+    rule: '(foreign keys)',
+    within: 240,
+  },
+  'changed pages of indexes are no conflict': {
+    file: 'src/vfs/versions/touched-pages.ts',
+    patches: [
+      {
+        find: '      if (this.has(page) ||',
+        replace: `      if (store.memory.page(slotOf(store.nodes.blocks, version, page))[0] === 0x0a) continue;
+      if (this.has(page) ||`,
+      },
+      {
+        find: 'import type { Version }',
+        replace: "import { slotOf } from './page-map.ts';\nimport type { Version }",
+      },
+    ],
+    why: 'two rows get the same value in a unique index, and the index loses an entry',
+    rule: 'unique indexes',
+    within: 240,
+  },
+  'an error of a repeated statement is no conflict': {
+    file: 'src/sql/thread/repetition.ts',
+    patches: [
+      {
+        find: "  if (failure !== outcome.failure) throw differs('another error');\n",
+        replace: '  if (failure !== undefined) return;\n',
+      },
+    ],
+    why: 'a transaction commits without a statement that a constraint now refuses',
+    rule: 'lost updates',
+    within: 240,
+  },
+};
