@@ -1,6 +1,7 @@
 import type { Clock } from '../../src/base/clock.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import type { Trace, TracePart } from '../../src/base/trace.ts';
+import { noPiece } from '../../src/feed/pieces.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import { anybody, type Identity } from '../../src/gateway/ports/access.ts';
 import type { ClusterView, Leader } from '../../src/gateway/ports/cluster-view.ts';
@@ -145,6 +146,7 @@ export class Harness {
       cluster: {
         findLeader: async () => this.leaderOfVoters,
         memberLogs: async () => this.memberLogs,
+        feedPiece: async () => noPiece('lacking'),
         newestEntry: () => this.askLeader(),
         report: plainReport,
         serverAt: async () => undefined,
