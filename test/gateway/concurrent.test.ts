@@ -126,6 +126,38 @@ for (const moving of ['none', 'long'] as const) {
     t.equal(await a.query('SELECT n FROM other'), '0');
   });
 
+  test('counts after a failure, the total of changes and a query without rows are answers, too', async (t, a, b) => {
+    await b.exec(`INSERT INTO names VALUES (1, 'z');
+      CREATE TRIGGER noting AFTER UPDATE ON other BEGIN UPDATE children SET parent = 1; END`);
+    const pairs = [
+      [
+        "INSERT OR FAIL INTO names VALUES (10, 'a'), (11, 'b'), (12, 'z')",
+        "INSERT INTO names VALUES (2, 'b')",
+      ],
+      ['SELECT 1 FROM accounts WHERE id = 3000', 'INSERT INTO accounts VALUES (3000, 0)'],
+      ['SELECT 1 FROM accounts WHERE id = 3000', 'DELETE FROM accounts WHERE id = 3000'],
+    ];
+    for (const [mine, theirs] of pairs) {
+      await a.exec(`BEGIN CONCURRENT; UPDATE other SET n = 1; ${mine}`);
+      t.match(await b.exec(theirs), ok);
+      t.equal(await a.exec('COMMIT'), locked, theirs);
+    }
+    for (const readsTotal of [true, false]) {
+      await a.exec('BEGIN CONCURRENT; UPDATE other SET n = 2');
+      if (readsTotal) await a.query('SELECT total_changes()');
+      await b.exec('INSERT INTO children VALUES (NULL, 2)');
+      t.match(await a.exec('COMMIT'), readsTotal ? /517/ : ok);
+    }
+  });
+
+  test('the lock stays when the statement that took it writes nothing', async (t, a) => {
+    await a.exec('BEGIN CONCURRENT; DROP TABLE IF EXISTS missing');
+    await a.query(longSum);
+    t.ok(holdsLock(a));
+    await a.exec('COMMIT');
+    t.notOk(holdsLock(a));
+  });
+
   test('deferred foreign keys are checked again', async (t, a, b) => {
     await a.exec('BEGIN CONCURRENT; INSERT INTO children VALUES (1, 5)');
     await b.exec('DELETE FROM accounts WHERE id = 5');

@@ -39,10 +39,10 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     file: transaction,
     patches: [
       {
-        find: '        repeatStatement(connection, text, format);\n',
+        find: '        drift = repeatStatement(connection, text, format, drift);\n',
         // SQLite forgets the violations that this pragma has deferred when it is switched off.
         replace: `        connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = ON')).statement?.finalize();
-        repeatStatement(connection, text, format);
+        drift = repeatStatement(connection, text, format, drift);
         connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = OFF')).statement?.finalize();\n`,
       },
     ],

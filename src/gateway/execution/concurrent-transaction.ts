@@ -2,6 +2,7 @@ import { assert } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { leadingTokens, mainKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
 import { ChosenRowids } from '../../sql/chosen-rowids.ts';
+import { outlastsTransaction, type Settings } from '../../sql/connection-settings.ts';
 import type { Statement } from '../../sql/engine.ts';
 import type { RepeatedText } from '../../sql/thread/messages.ts';
 import { repeatStatement } from '../../sql/thread/repetition.ts';
@@ -135,6 +136,7 @@ export class ConcurrentTransaction {
       if (sessionSurvives(this.#context, error) && !mayStay) this.#giveUp();
       throw error;
     }
+    writeAccess.keepToEnd();
     // Also a conflict shows something of the head. The client's next attempt should see that version.
     conditions.dependOn(database.headVersion);
     const isUnchanged = this.#isUnchanged();
@@ -188,11 +190,14 @@ export class ConcurrentTransaction {
     const { hasLongRead, texts } = record.buffer;
     const canMove = sqlThreads !== undefined;
     // This connection cannot return to the settings that the first statements had. That of a thread is new.
-    const hasOtherSettings = texts[0]?.preconditions.settings !== connection.settings;
+    const hasOtherSettings =
+      lasting(texts[0]?.preconditions.settings) !== lasting(connection.settings);
     if (canMove && (hasLongRead || hasOtherSettings)) return 'needsThread';
+    if (hasOtherSettings) throw this.lose(undefined);
     const counts = connection.counts();
     let present: RepeatedText | undefined;
     let failure: DqliteError | undefined;
+    let drift = 0n;
     running.start(canMove);
     connection.leavesForPages = canMove;
     try {
@@ -200,7 +205,7 @@ export class ConcurrentTransaction {
         if (present !== undefined && running.mustStop()) throw DqliteError.of('interrupted');
         present = text;
         connection.confined = canMove && text.hasLongSteps;
-        repeatStatement(connection, text, format);
+        drift = repeatStatement(connection, text, format, drift);
       }
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;
@@ -220,4 +225,8 @@ export class ConcurrentTransaction {
     this.#giveUp();
     throw failure;
   }
+}
+
+function lasting(settings: Settings = []): string {
+  return settings.filter(outlastsTransaction).join(';');
 }

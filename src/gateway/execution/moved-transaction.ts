@@ -146,8 +146,7 @@ export class MovedTransaction {
     if (!hasVersion && !this.#hadVersion) this.#version = undefined;
     // The thread tells nothing when its transaction is rolled back, but the settings stay.
     if (settings !== undefined) connection.applySettings(settings.filter(outlastsTransaction));
-    // While the transaction has not written, others may.
-    if (open && !writing && this.#isRepeated) writeAccess.keepLock(false);
+    if (open && !writing && this.#isRepeated) writeAccess.yieldUnwritten();
   }
 
   #finish(call: ThreadCall, wanted: Wanted): Steps<Answer> {

@@ -84,7 +84,9 @@ export class TransactionRecord {
   failed(statement: Statement, parameters: Parameters, wantsRows: boolean, error: unknown): void {
     if (!(error instanceof DqliteError)) return;
     const hasSentRows = statement.readOnly && this.#rows.seen.rowCount > 0;
+    const hasYielded = statement.readOnly && error.code === 'rowsYielded';
     if (isDeterministic(error)) this.#remember(statement, parameters, wantsRows, error.message);
+    else if (hasYielded) this.#remember(statement, parameters, false, undefined, true);
     else if (hasSentRows) this.ran(statement, parameters, true);
   }
 
@@ -138,6 +140,7 @@ export class TransactionRecord {
     { types, values }: Parameters,
     wantsRows: boolean,
     failure: string | undefined,
+    yielded = false,
   ): void {
     const preconditions = this.#preconditions;
     const connection = this.#connection;
@@ -149,19 +152,22 @@ export class TransactionRecord {
     const isRead = readOnly && hasColumns;
     const isSeen =
       failure !== undefined || (rows !== undefined && (rows.isWhole || rows.rowCount > 0));
-    if (isRead ? !isSeen : !repeats) return;
+    const hasRow =
+      isRead && !wantsRows && !statement.confirms && failure === undefined ? yielded : undefined;
+    if (isRead ? !isSeen && hasRow === undefined : !repeats) return;
     // Without a version, a failed statement has found nothing in the database. It would see a later version the second time.
     const hasNoVersion = connection.version === undefined && !connection.hasTemporary;
     const isCheck =
-      (isRead && !(repeats && buffer.hasWritten)) || (failure !== undefined && hasNoVersion);
+      (isRead && !(isSeen && repeats && buffer.hasWritten)) ||
+      (failure !== undefined && hasNoVersion);
     if (isCheck && connection.concurrent === undefined) return;
-    const counts = isRead || failure !== undefined ? undefined : connection.counts();
+    const counts = isRead ? undefined : connection.counts();
     const text = {
       sql: statement.sql,
       types: buffer.copyOf(types),
       values: buffer.copyOf(values),
       preconditions,
-      outcome: { rows, counts, failure },
+      outcome: { rows, counts, hasRow, failure },
       table,
       hasLongSteps,
       isCheck,

@@ -34,6 +34,7 @@ export class WriteAccess {
   readonly #deps: WriteAccessDependencies;
   readonly #lock: WriteLock;
   #holdsLock = false;
+  #keepsToEnd = false;
 
   constructor(deps: WriteAccessDependencies) {
     this.#deps = deps;
@@ -109,12 +110,24 @@ export class WriteAccess {
 
   /** After each statement: the session keeps the lock as long as SQLite's own lock, to the end of a transaction. */
   settle(): void {
-    this.keepLock(this.#deps.connection.writing);
+    const { connection } = this.#deps;
+    this.keepLock(connection.writing || (this.#keepsToEnd && !connection.autocommit));
+  }
+
+  /** The open transaction keeps the lock to its end, also when it writes nothing. */
+  keepToEnd(): void {
+    this.#keepsToEnd = true;
+  }
+
+  /** A transaction on an SQL thread has not written so far, so others may. */
+  yieldUnwritten(): void {
+    if (!this.#keepsToEnd) this.keepLock(false);
   }
 
   keepLock(keep: boolean): void {
     if (this.#holdsLock === keep) return;
     this.#holdsLock = keep;
+    this.#keepsToEnd = false;
     if (keep) this.#lock.seize();
     else this.#lock.release();
   }

@@ -24,8 +24,10 @@ export interface Preconditions {
 export interface Outcome {
   /** Undefined: the client has asked for no rows, or the statement has no columns. */
   readonly rows: SeenRows | undefined;
-  /** Of the session, after the statement. Undefined for a read, and after a failure. */
+  /** Of the session, after the statement. Undefined for a read. */
   readonly counts: Counts | undefined;
+  /** Of a read whose client wanted no rows, and has learned only whether there is one. */
+  readonly hasRow?: boolean | undefined;
   /** The message of SQLite. A write that fails may leave a part of its changes. */
   readonly failure: string | undefined;
 }

@@ -13,15 +13,23 @@ import type { RepeatedText } from './messages.ts';
  * give the same results, but nothing relies on that: each result is compared with what the client has seen.
  */
 
-/** Runs a statement of a transaction again. @throws DqliteError `notRepeated` when its outcome differs */
+/**
+ * Runs a statement of a transaction again. On a newer version triggers and cascades may change another number of rows, which only
+ * `total_changes()` shows: `drift` is that difference so far, and the result is the difference after this statement.
+ * @throws DqliteError `notRepeated` when its outcome differs
+ */
 export function repeatStatement(
   connection: Connection,
   text: RepeatedText,
   format: RowFormat,
-): void {
+  drift: bigint,
+): bigint {
   const { outcome, preconditions } = text;
   connection.applySettings(preconditions.settings);
-  connection.setCounts(preconditions.counts);
+  connection.setCounts({
+    ...preconditions.counts,
+    totalChanges: preconditions.counts.totalChanges + drift,
+  });
   if (preconditions.seed === undefined) connection.releaseSeed();
   else connection.fixSeed(preconditions.seed);
   const digest = new RowDigest();
@@ -34,7 +42,10 @@ export function repeatStatement(
   }
   if (failure !== outcome.failure) throw differs('another error');
   if (outcome.rows !== undefined) compareRows(digest, outcome.rows);
-  if (outcome.counts !== undefined) compareCounts(connection.counts(), outcome.counts);
+  if (outcome.counts === undefined) return drift;
+  const counts = connection.counts();
+  compareCounts(counts, outcome.counts);
+  return counts.totalChanges - outcome.counts.totalChanges;
 }
 
 /**
@@ -59,13 +70,15 @@ function run(
   format: RowFormat,
   digest: RowDigest,
 ): void {
-  const { failure, rows } = text.outcome;
+  const { failure, hasRow, rows } = text.outcome;
   const { statement } = compileBound(connection, text);
   // A client may have wanted no more rows of a read.
   const wasStopped = rows !== undefined && !rows.isWhole && failure === undefined;
   const step = (): void => {
     try {
-      if (rows === undefined) while (statement.step());
+      if (hasRow !== undefined) {
+        if (statement.step() !== hasRow) throw differs('other rows');
+      } else if (rows === undefined) while (statement.step());
       else
         digestRows(
           statement,

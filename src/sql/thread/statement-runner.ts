@@ -195,9 +195,10 @@ export class StatementRunner {
     const used = { view: open.view, connection, isReader: false };
     try {
       connection.onProgress(() => this.#shouldStop(job));
+      let drift = 0n;
       restoreSession(connection, job, (text) => {
         this.#repeating = text;
-        repeatStatement(connection, text, job.format);
+        drift = repeatStatement(connection, text, job.format, drift);
         this.#repeating = undefined;
       });
     } catch (error) {
