@@ -12,7 +12,7 @@ import { RequestTrace } from './sessions/request-trace.ts';
 import type { Session } from './sessions/session.ts';
 import { Shared, type SharedDependencies } from './sessions/shared.ts';
 
-/** What a gateway is made of. */
+/** The dependencies of `Gateway`. */
 export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' | 'clientMemory'> {
   readonly engine: Engine;
   /** Makes a new engine after the present one failed with `cause`. Must not reject: the server needs an engine. */

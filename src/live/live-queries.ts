@@ -7,7 +7,7 @@ import { PageWatch } from './page-watch.ts';
 import { QueryRunner, type QueryRunnerDependencies } from './query-runner.ts';
 import { RunQueue } from './run-queue.ts';
 
-/** What `LiveQueries` works with. */
+/** The dependencies of `LiveQueries`. */
 export interface LiveQueriesDependencies
   extends QueryRunnerDependencies,
     Pick<LiveQueryDependencies, 'checkSize' | 'counts' | 'intervalMs'> {

@@ -17,7 +17,7 @@ export interface LiveSelect extends Select {
   readonly format: LiveFormat;
 }
 
-/** What all live queries of a server work with. */
+/** The dependencies of `LiveQuery`. */
 export interface LiveQueryDependencies {
   readonly clientMemory: ClientMemory;
   readonly contact: ClusterContact;

@@ -20,7 +20,7 @@ export interface Select {
   readonly parameters: Parameters;
 }
 
-/** What `QueryRunner` works with. */
+/** The dependencies of `QueryRunner`. */
 export interface QueryRunnerDependencies {
   readonly links: Links;
   readonly sessions: Sessions;

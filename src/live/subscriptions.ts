@@ -13,7 +13,7 @@ export interface Subscription extends Pick<ClientStatus, 'client' | 'database' |
   stop(reason: 'killed' | 'stopping'): void;
 }
 
-/** What `Subscriptions` works with. */
+/** The dependencies of `Subscriptions`. */
 export interface SubscriptionsDependencies {
   /** The value of --max-subscriptions. */
   readonly limit: number;

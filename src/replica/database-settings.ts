@@ -18,7 +18,7 @@ export interface SettingsOfDatabase {
   readonly changes: boolean;
 }
 
-/** What `DatabaseSettings` needs of the state machine. */
+/** The dependencies of `DatabaseSettings`. */
 export interface DatabaseSettingsDependencies {
   readonly replicas: ReadonlyMap<string, Replica>;
   open(name: string): Replica;

@@ -39,6 +39,12 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     why: 'a transaction on the thread finds pages of later writes',
     test: 'gateway/sql-threads.test.ts',
   },
+  'a transfer overtakes what was proposed before it': {
+    file: 'src/replica/proposals.ts',
+    patches: [{ find: 'else this.#group.sendNow();', replace: 'else this.#group.goOn();' }],
+    why: 'a write that was there before the handover is lost with it',
+    test: 'sql/group-commit.test.ts',
+  },
   'an SQL thread sends all rows of a read that has moved': {
     file: 'src/gateway/execution/thread-call.ts',
     patches: [{ find: 'stopped?.sentRows : undefined', replace: 'undefined : undefined' }],

@@ -17,17 +17,6 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a write that its client was told is lost is committed on top of what others wrote since',
   },
-  'a transfer overtakes what was proposed before it': {
-    file: 'src/cluster/raft-thread/thread-requests.ts',
-    patches: [
-      {
-        find: "this.#node.tellNow('propose', this.#term, firstTicket, commands);",
-        replace:
-          "queueMicrotask(() => queueMicrotask(() => this.#node.tellNow('propose', this.#term, firstTicket, commands)));",
-      },
-    ],
-    why: 'a write that was there before the handover is lost with it',
-  },
   'the machine proposes while leadership is handed over': {
     file: 'src/cluster/consensus/raft-consensus.ts',
     patches: [

@@ -12,7 +12,7 @@ import { Inbox } from './inbox.ts';
 import { pageHash } from './page-hash.ts';
 import { chunksOf, type SnapshotChunk } from './snapshot-chunks.ts';
 
-/** What an offer needs. */
+/** The dependencies of `SnapshotOffer`. */
 export interface SnapshotOfferDependencies {
   readonly header: InstallSnapshotHeader;
   /** Another number than that of earlier offers to the same follower. */

@@ -22,7 +22,7 @@ export interface RaftRequests extends Proposer {
   leaseHeld(term: Term): boolean;
 }
 
-/** What a RaftConsensus is made of. */
+/** The dependencies of `RaftConsensus`. */
 export interface RaftConsensusDependencies {
   readonly self: ServerId;
   readonly machine: CheckpointedMachine;

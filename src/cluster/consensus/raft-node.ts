@@ -38,7 +38,7 @@ export interface RaftNodeOptions {
   readonly backlogBytes: number;
 }
 
-/** What a node is made of. */
+/** The dependencies of `RaftNode`. */
 export interface RaftNodeDependencies
   extends Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'fatal'> {
   readonly store: RaftStore;

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { ThreadActivity } from '../../native/operating-system.ts';
 
-/** What a watch works with. */
+/** The dependencies of `MainThreadWatch`. */
 export interface MainThreadWatchDependencies {
   readonly clock: Clock;
   /** The main thread hangs when it has not answered for this time. */

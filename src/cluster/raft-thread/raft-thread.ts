@@ -29,7 +29,7 @@ import { ThreadRequests } from './thread-requests.ts';
 /** How Raft runs. */
 export type RaftThreadOptions = Omit<RaftThreadData, 'handover' | 'lease'>;
 
-/** What the Raft thread works for. */
+/** The dependencies of `RaftThread`. */
 export interface RaftThreadDependencies {
   readonly machine: CheckpointedMachine;
   /** Called after the machine has heard of a transition. */

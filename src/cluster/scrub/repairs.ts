@@ -2,7 +2,7 @@ import { basename } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
 import type { Damage, Repaired, StoredPage } from '../../storage/scrub/damage.ts';
 
-/** What `Repairs` works with. */
+/** The dependencies of `Repairs`. */
 export interface RepairsDependencies {
   /** Asks for the right content of a page. Undefined: nobody has it. */
   readonly findPage: (page: StoredPage) => Promise<Uint8Array | undefined>;

@@ -21,7 +21,7 @@ const mostRepeats = 5;
 /** The thread reads on while fewer damaged places wait for their repair. */
 const mostWaiting = 1000;
 
-/** What `Scrub` works with. */
+/** The dependencies of `Scrub`. */
 export interface ScrubDependencies {
   readonly directory: string;
   /** How often all files are read. 0: never. */

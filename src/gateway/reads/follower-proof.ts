@@ -6,7 +6,7 @@ import type { Freshness } from '../ports/freshness.ts';
 import type { FollowerReads } from './follower-reads.ts';
 import type { ReadProof } from './read-proof.ts';
 
-/** What `FollowerProof` works with. */
+/** The dependencies of `FollowerProof`. */
 export interface FollowerProofDependencies {
   readonly reads: FollowerReads;
   readonly machine: Pick<SqlStateMachine, 'appliedIndex'>;

@@ -6,7 +6,7 @@ import type { ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import { SharedQuestion } from './shared-question.ts';
 
-/** What `FollowerReads` works with. */
+/** The dependencies of `FollowerReads`. */
 export interface FollowerReadsDependencies {
   readonly clock: Clock;
   readonly consensus: Pick<Consensus, 'untilApplied'>;

@@ -23,7 +23,7 @@ export interface TracedDatabase {
   readonly tally: Tally;
 }
 
-/** What a request trace is made of. */
+/** The dependencies of `RequestTrace`. */
 export interface RequestTraceDependencies {
   readonly trace: Trace;
   readonly clock: Clock;

@@ -23,7 +23,7 @@ import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenOptions } from './open-options.ts';
 import { SharedDatabase } from './shared-database.ts';
 
-/** What the owner of the sessions gives to all of them. */
+/** The dependencies of `Shared`. */
 export interface SharedDependencies {
   readonly machine: SqlStateMachine;
   readonly consensus: Consensus;

@@ -4,7 +4,7 @@ import type { SessionLimits } from '../ports/limits.ts';
 import type { Task } from '../waiting/task.ts';
 import type { OpenDatabase } from './open-database.ts';
 
-/** What a transaction watch is made of. */
+/** The dependencies of `TransactionWatch`. */
 export interface TransactionWatchDependencies {
   readonly clock: Clock;
   readonly task: Task;

@@ -3,7 +3,7 @@ import type { Instant, ServerId } from '../../base/ids.ts';
 import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
 import type { Consensus } from '../ports/consensus.ts';
 
-/** What a leader watch is made of. */
+/** The dependencies of `LeaderWatch`. */
 export interface LeaderWatchDependencies {
   readonly consensus: Pick<Consensus, 'latest'>;
   readonly clock: Clock;

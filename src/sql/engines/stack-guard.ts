@@ -23,7 +23,7 @@ const configGetMalloc = 5;
 const memoryMethodsBytes = 32;
 const memoryMethodAt = { xMalloc: 0, xRealloc: 8 } as const;
 
-/** What the guard needs of a build whose SQLite is not initialized yet. */
+/** The dependencies of `StackGuard`. */
 export interface StackGuardDependencies {
   readonly memory: WasmMemory;
   readonly table: WebAssembly.Table;

@@ -23,7 +23,7 @@ const statementsTogether = 1000;
 /** An engine that has more memory is not used again: 64 MiB. */
 const keptMemoryBytes = 64 * 1024 * 1024;
 
-/** What a runner is made of. */
+/** The dependencies of `StatementRunner`. */
 export interface StatementRunnerDependencies {
   readonly engine: Engine;
   readonly store: ThreadStore;

@@ -25,7 +25,7 @@ export interface SqlThreadEvents {
 /** Makes an SQL thread. It runs statements only while `slice` says so: see `sliceWord`. */
 export type CreateSqlThread = (events: SqlThreadEvents, slice: Int32Array) => SqlThread;
 
-/** What a pool is made of. */
+/** The dependencies of `ThreadPool`. */
 export interface ThreadPoolDependencies {
   readonly createThread: CreateSqlThread;
   readonly clock: Clock;
