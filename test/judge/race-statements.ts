@@ -1,5 +1,5 @@
 import type { Random } from '../../src/base/random.ts';
-import { pick, plain, query, type Statement } from './statements.ts';
+import { pick, plain, query, type Statement, slowed } from './statements.ts';
 
 /** The statements of races. Few rows, of different sizes: transactions meet in rows, in pages, in indexes and in the list of free pages. */
 
@@ -54,6 +54,7 @@ export function raceRead(random: Random): Statement {
     query('SELECT * FROM tokens WHERE id = ?', room),
     query('SELECT count(*) FROM journal'),
     query('SELECT last_insert_rowid(), changes()'),
+    slowed(query(`SELECT min(x) + (SELECT n FROM accounts WHERE id = ${id}) FROM c`)),
   ]);
 }
 
@@ -62,6 +63,9 @@ export function raceWrite(random: Random, serial: number): Statement {
   const [id, other, room] = [random.int(1, 6), random.int(1, 6), random.int(1, 3)];
   const filler = `zeroblob(${pick(random, [0, 1500, 3000, 9000]) + serial})`;
   const user = `INTO users VALUES (${id}, ${other}, ${room}, ${filler})`;
+  if (random.int(0, 24) === 0) {
+    return slowed(write(`UPDATE accounts SET n = n + (SELECT min(x) FROM c) WHERE id = ${id}`));
+  }
   return write(
     pick(random, [
       `UPDATE accounts SET n = n + ${other} WHERE id = ${id}`,
@@ -71,6 +75,7 @@ export function raceWrite(random: Random, serial: number): Statement {
       `UPDATE accounts SET n = n + 1 + (SELECT n % 7 FROM accounts WHERE id = ${other}) WHERE id = ${id}`,
       `UPDATE accounts SET n = n + 1 WHERE n < ${10 * room}`,
       `UPDATE OR FAIL accounts SET n = n - 15 WHERE id BETWEEN ${id} AND ${id + 1}`,
+      `UPDATE accounts SET n = n + 1 + changes() WHERE id = ${id}`,
       `UPDATE accounts SET filler = ${filler} WHERE id = ${id}`,
       `INSERT ${user}`,
       `INSERT OR IGNORE ${user}`,

@@ -43,7 +43,7 @@ const numbers = (count: number): string =>
  * Makes a statement that reads `c` take longer than the main thread allows, so that it moves to an SQL thread. Its result must not
  * depend on the length of `c`, which native SQLite need not count.
  */
-function slowed(statement: Statement): Statement {
+export function slowed(statement: Statement): Statement {
   const { sql } = statement;
   return { ...statement, sql: `${numbers(16_000)} ${sql}`, nativeSql: `${numbers(2)} ${sql}` };
 }
