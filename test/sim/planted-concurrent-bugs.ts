@@ -72,7 +72,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     patches: [
       {
         find: "  if (failure !== outcome.failure) throw differs('another error');\n",
-        replace: '  if (failure !== undefined) return;\n',
+        replace: '  if (failure !== undefined) return drift;\n',
       },
     ],
     why: 'a transaction commits without a statement that a constraint now refuses',
