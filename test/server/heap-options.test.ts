@@ -10,7 +10,7 @@ t.test('V8 still has the options for its heap', async (t) => {
   }
 });
 
-const sources = join(import.meta.dirname, '../../src/server/process');
+const sources = join(import.meta.dirname, '../../src/runtime/process');
 
 /** Functions that begin with % are V8's own. No request is alive during the collections. */
 const idleServer = `
