@@ -7,6 +7,7 @@ import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
 import { collectEarly, keepYoungHeapSmall } from '../runtime/process/small-heap.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
+import { lowerThreadsOfV8 } from '../runtime/process/v8-priority.ts';
 import { stalledDisk } from '../storage/errors.ts';
 import { RenewingDaemon } from './renewing-daemon.ts';
 
@@ -37,6 +38,7 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
     keepYoungHeapSmall();
     collectEarly(releaseFreeMemory);
   }
+  lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
   logNodeWarnings(logger);
   const fatal = (error: unknown): void => {
