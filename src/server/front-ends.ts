@@ -35,7 +35,6 @@ export class FrontEnds {
   readonly #deps: DaemonDependencies;
   readonly #modules: FrontEndModules;
   readonly #connections: ClientConnections;
-  readonly #busyPoll: BusyPoll;
   readonly #http: LazyHttpServer;
   #control: { close(): void } | undefined;
 
@@ -45,11 +44,6 @@ export class FrontEnds {
     const { config, logger } = deps;
     const { access, listener, tls } = modules.resources;
     const { machine, raft } = modules.replication;
-    this.#busyPoll = new BusyPoll({
-      clock: nodeClock,
-      limitMs: busyPollLimitMs(config, availableParallelism()),
-      othersWork: () => machine.committing,
-    });
     this.#http = new LazyHttpServer(() => this.#createHttp(), logger);
     this.#connections = new ClientConnections({
       gateway: modules.gateway,
@@ -67,7 +61,11 @@ export class FrontEnds {
       onHttp: config.httpOnMainPort ? this.#onHttp : undefined,
       replaced: (...connections) => listener.add(...connections),
       startReading: clientReading(loadNativeAddon().addon),
-      busyPoll: this.#busyPoll,
+      busyPoll: new BusyPoll({
+        clock: nodeClock,
+        limitMs: busyPollLimitMs(config, availableParallelism()),
+        othersWork: () => machine.committing,
+      }),
       logger,
     });
   }
@@ -139,7 +137,6 @@ export class FrontEnds {
     await operations.loadMetrics();
     const server = {
       access,
-      busyPoll: this.#busyPoll,
       config,
       dial,
       gateway,

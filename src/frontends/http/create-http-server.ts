@@ -24,7 +24,6 @@ export function createHttpServer({ server, address }: HttpOptions): HttpServer {
     memory: server.gateway.shared.clientMemory,
     site: { hosts, origins: config.httpOrigin ?? [] },
     login: new HttpLogin(server.access, new TrustedProxies(config.trustedProxy)),
-    busyPoll: server.busyPoll,
     logger,
   });
 }

@@ -3,7 +3,6 @@ import type { Socket } from 'node:net';
 import type { Logger } from '../../base/logger.ts';
 import { type Identity, stranger } from '../../gateway/ports/access.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
-import type { BusyPoll } from '../dqlite/busy-poll.ts';
 import { type ClientOrigin, originOf } from '../dqlite/client-origin.ts';
 import { Exchange } from './exchange.ts';
 import { HeldMemory } from './held-memory.ts';
@@ -28,7 +27,6 @@ export interface HttpServerDependencies {
   readonly memory: ClientMemory;
   readonly site: Site;
   readonly login: HttpLogin;
-  readonly busyPoll?: BusyPoll;
   readonly logger: Logger;
 }
 
@@ -165,9 +163,7 @@ export class HttpServer {
     connection.response = response;
     connection.identity = undefined;
     connection.since = performance.now();
-    this.#deps.busyPoll?.asked();
     response.once('close', () => {
-      this.#deps.busyPoll?.answered();
       if (connection.response === response) connection.response = undefined;
       connection.since = performance.now();
     });

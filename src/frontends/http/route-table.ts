@@ -12,7 +12,6 @@ import type { Invitations } from '../../security/certificates/invitations.ts';
 import { LEADER_WAIT_MS } from '../../sessions/leader-sessions.ts';
 import { Links } from '../../sessions/links.ts';
 import { createSessions } from '../../sessions/sessions.ts';
-import type { BusyPoll } from '../dqlite/busy-poll.ts';
 import { admissionRoute } from './admission-route.ts';
 import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
@@ -34,7 +33,6 @@ import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 /** The modules of the server that handlers of routes work with. */
 export interface ServerView {
   readonly access: ClientAccess;
-  readonly busyPoll: BusyPoll;
   readonly config: Config;
   /** Connects to other servers. */
   readonly dial: Dial;
@@ -111,6 +109,6 @@ export function routeTable(
     ...serverRoutes(server.version),
     ...(config.witness ? redirectedRoutes(forSql, witness) : forSql),
   ];
-  const upgrades = webSocketRoutes(libsql, server.busyPoll, server.logger);
+  const upgrades = webSocketRoutes(libsql, server.logger);
   return { routes, upgrades: config.witness ? refusedUpgrades(upgrades) : upgrades };
 }

@@ -4,7 +4,6 @@ import type { Logger } from '../../../../base/logger.ts';
 import { type Text, writeText } from '../../../../formats/long-text.ts';
 import type { ClientMemory } from '../../../../gateway/sessions/client-memory.ts';
 import { giveWay, STEP_WORK } from '../../../../runtime/slices/time-slice.ts';
-import type { BusyPoll } from '../../../dqlite/busy-poll.ts';
 import { HeldMemory } from '../../held-memory.ts';
 import { HttpError } from '../../http-error.ts';
 import { startTogether } from '../../together.ts';
@@ -53,7 +52,6 @@ export interface MessageSocketDependencies {
   readonly webSocket: WebSocket;
   readonly socket: Socket;
   readonly memory: ClientMemory;
-  readonly busyPoll: BusyPoll;
   readonly logger: Logger;
 }
 
@@ -176,7 +174,6 @@ export class MessageSocket implements Upgraded {
       this.fail(error);
       return;
     }
-    this.#deps.busyPoll.asked();
     // Only a message without others before it waits for those of other clients.
     if (this.#pending === 0) this.#reading = new Promise(startTogether);
     this.#pending++;
@@ -194,7 +191,6 @@ export class MessageSocket implements Upgraded {
       .finally(() => {
         memory.free();
         this.#pending--;
-        this.#deps.busyPoll.answered();
         this.#regulate();
       });
   }

@@ -1,6 +1,5 @@
 import { type WebSocket, WebSocketServer } from 'ws';
 import type { Logger } from '../../../../base/logger.ts';
-import type { BusyPoll } from '../../../dqlite/busy-poll.ts';
 import { malformed } from '../../http-error.ts';
 import { acceptedBy } from '../../sql/accepted-age.ts';
 import type { Upgrade, Upgraded, UpgradeRoute } from '../../upgrade.ts';
@@ -12,11 +11,7 @@ import { MessageSocket } from './message-socket.ts';
 const protocols = ['hrana3', 'hrana2', 'hrana1'];
 
 /** libSQL's protocol over WebSockets, with JSON, at the URL of each database. */
-export function webSocketRoutes(
-  deps: LibsqlDependencies,
-  busyPoll: BusyPoll,
-  logger: Logger,
-): readonly UpgradeRoute[] {
+export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): readonly UpgradeRoute[] {
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
@@ -39,7 +34,7 @@ export function webSocketRoutes(
     server.handleUpgrade(request, socket, head, (webSocket: WebSocket) => {
       const memory = deps.gateway.shared.clientMemory;
       messages = new MessageSocket(
-        { webSocket, socket, memory, busyPoll, logger },
+        { webSocket, socket, memory, logger },
         (own) => new HranaConnection(own, { database, accepted, logIn }, deps),
       );
     });
