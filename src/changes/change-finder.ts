@@ -7,7 +7,7 @@ import { readSchema, type SchemaEntry, schemaTable } from './schema.ts';
 import { planSchemaChanges, type SchemaPlan } from './schema-changes.ts';
 import { unalteredPair } from './table-pair.ts';
 
-/** What the finder knows of one version. */
+/** The state that `ChangeFinder` keeps for one version. */
 interface Known {
   readonly version: number;
   readonly schema: Schema;

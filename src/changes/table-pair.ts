@@ -60,7 +60,7 @@ export function alteredPair(before: SchemaEntry, after: SchemaEntry): TablePair 
   };
 }
 
-/** What has happened to the columns. */
+/** The changes of a table's columns between two versions. */
 export function columnChangesOf({
   oldDefinition,
   definition,

@@ -1,6 +1,6 @@
 /** Readers hear of new records at most once in this time for each of them: a write to a socket costs much more than a line. */
 const pauseForEachReaderMs = 0.1;
-/** So many different reads are shared at a time. */
+/** The most reads of the feed that subscribers share at a time. */
 const mostShared = 32;
 
 /**

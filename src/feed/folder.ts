@@ -12,7 +12,7 @@ export interface OpenFeed extends StoredFeed {
   readonly segments: readonly Segment[];
 }
 
-/** So many files are written at a time. Thousands of feeds must not use up the file descriptors, or the threads that Node.js has for files. */
+/** The most files of feeds that are written at a time. Thousands of feeds must not use up the file descriptors, or the threads that Node.js has for files. */
 const queueCount = 3;
 
 /** The folder with the feeds of a server: see folder-index.ts. A server whose databases never had a feed has none. */

@@ -39,7 +39,7 @@ export class Recorder {
   readonly #jobs: Job[] = [];
   /** The version after the last recorded commit. Undefined: the recorder pauses. */
   #base: Image | undefined;
-  /** What the oldest job waits for. Never rejects. */
+  /** The promise for which the oldest job waits. It never rejects. */
   #awaited: Promise<unknown> | undefined;
   #failure: { readonly error: unknown } | undefined;
   #running: Promise<void> | undefined;

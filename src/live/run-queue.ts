@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** So many runs begin together. On a follower they share a question to the leader. */
+/** The most runs of live queries that begin together. On a follower they share a question to the leader. */
 const BATCH_RUNS = 32;
 /** The next batch does not wait longer for a run, which then is on an SQL thread, or waits for a leader. */
 const BATCH_MS = 10;

@@ -1,6 +1,6 @@
 import type { Entry } from './types.ts';
 
-/** What Raft has to know about the commands and snapshots of its state machine. It does not look into them itself. */
+/** Answers Raft's questions about commands and snapshots, so that Raft never reads their bytes. */
 export interface StateFormat {
   /** The content of a snapshot before the first entry. */
   readonly emptySnapshot: Uint8Array;

@@ -34,7 +34,7 @@ export function newDatabase() {
   return new Database(new PageStore(), 'app');
 }
 
-/** What native SQLite reads from these pages. */
+/** The content that native SQLite reads from these pages. */
 export function nativeContentOf(image) {
   const bytes = Buffer.alloc(image.pageCount * 4096);
   for (let page = 1; page <= image.pageCount; page++)

@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 
-/** What stands behind the `#`: `/databases/shop/orders?page=2`. */
+/** The page's address behind the `#`: `/databases/shop/orders?page=2`. */
 export interface Address {
   readonly parts: readonly string[];
   readonly parameters: URLSearchParams;

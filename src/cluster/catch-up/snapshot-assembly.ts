@@ -29,7 +29,7 @@ interface FoundChunk {
   readonly lacking: readonly number[];
 }
 
-/** So many chunks, of 256 KiB each, wait for the disk. Then the next answers wait, too. */
+/** The most chunks, of 256 KiB each, that wait for the disk. Then the next answers wait, too. */
 const mostFound = 16;
 
 /**

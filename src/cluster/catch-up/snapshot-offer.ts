@@ -25,7 +25,7 @@ export interface SnapshotOfferDependencies {
   readonly write: (message: SnapshotMessage) => Promise<void>;
 }
 
-/** So many chunks, of 256 KiB each, are held until the follower has answered. More are only needed where an answer takes very long. */
+/** The most chunks, of 256 KiB each, that the leader holds until the follower has answered. More are only needed where an answer takes very long. */
 const mostWaiting = 64;
 
 /**

@@ -13,7 +13,7 @@ import { scrubService } from './scrub-service.ts';
 const priority = 15;
 /** The part of the disk's time that this thread uses at most. */
 const shareOfDisk = 1 / 20;
-/** It never reads faster than this: checking takes processor time, too. */
+/** The scrub never reads faster than this: checking takes processor time, too. */
 const mostBytesPerMs = 32 * 1024;
 
 assert(parentPort !== null, 'this file runs as a thread');

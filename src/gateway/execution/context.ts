@@ -30,7 +30,7 @@ export interface Requester {
   sendSlice(ifLost: 'interrupted' | undefined): Steps;
 }
 
-/** What the request under way has done, for metrics and logs. */
+/** The counts of the request under way, for metrics and logs. */
 export interface Tally {
   rowsSent: number;
   /** The request has a statement that may write. */

@@ -5,7 +5,7 @@ import type { Steps, Task } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
 import type { Shared } from './shared.ts';
 
-/** Who the client of a session is. */
+/** The identity of a session's client, and its login. */
 export class SessionLogin {
   readonly #shared: Pick<Shared, 'logIn' | 'onAudit'>;
   readonly #output: Pick<Output, 'client'>;

@@ -9,7 +9,7 @@ import { WriteLock } from '../writes/write-lock.ts';
 /** Conflicts of further tables count without a name: each name costs Prometheus a series. */
 const mostCountedTables = 50;
 
-/** What all sessions of one database share. */
+/** The locks, read connections and counts that all sessions of one database share. */
 export class SharedDatabase {
   readonly locks: WriteLocks;
   /** Open as long as a session has opened the database. */

@@ -14,7 +14,7 @@ import { parametersOf, type View, viewOf } from '../table/view.ts';
 interface TablePageProps {
   readonly database: string;
   readonly table: string;
-  /** They hold the view, so a link to the page shows the same rows. */
+  /** The address's parameters hold the view, so a link to the page shows the same rows. */
   readonly parameters: URLSearchParams;
   /** Undefined: not known yet. */
   readonly mayWrite: boolean | undefined;

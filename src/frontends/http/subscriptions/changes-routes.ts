@@ -14,7 +14,7 @@ import type { Route } from '../route.ts';
 import { type Stream, subscribe } from './subscribe.ts';
 import { leaderCheck, untilCurrent } from './until-current.ts';
 
-/** What the routes for change feeds work with. */
+/** The dependencies of the routes for change feeds. */
 export interface ChangesRoutesDependencies {
   readonly feeds: Feeds;
   readonly shared: Shared;

@@ -14,7 +14,7 @@ import { statementsFrom, valuesInUrl } from '../plain/statements.ts';
 import type { Route } from '../route.ts';
 import { subscribe } from './subscribe.ts';
 
-/** What the routes for live queries work with. */
+/** The dependencies of the routes for live queries. */
 export interface LiveRoutesDependencies {
   readonly queries: LiveQueries;
   readonly sessions: Sessions;
