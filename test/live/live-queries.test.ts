@@ -247,9 +247,9 @@ t.test('a reader that has stalled for --query-stall-timeout is dropped', ciOnly,
   await ask(`${base}/api/settings/queryStallTimeout`, { method: 'PUT', body: '200' });
   const sent = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
   t.teardown(() => sent.destroy());
-  await once(sent.end('SELECT hex(zeroblob(8000000))'), 'response');
+  const [answer] = await once(sent.end('SELECT hex(zeroblob(8000000))'), 'response');
+  t.equal(answer.statusCode, 200, 'the subscription has begun');
   await untilOpen(0);
-  t.pass();
 });
 
 t.test('operators see a subscription, and end it', async (t) => {
