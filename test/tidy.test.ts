@@ -187,6 +187,13 @@ t.test('only the interface to the system reads /proc', (t) => {
   t.end();
 });
 
+t.test('signals are combined in one place, which keeps their time limits alive', (t) => {
+  const inNode = sources.filter((path) => !path.startsWith('packages/console/'));
+  const callers = inNode.filter((path) => read(path).includes('AbortSignal.any('));
+  t.strictSame(callers, ['src/base/signals.ts']);
+  t.end();
+});
+
 t.test('pure folders import nothing of Node', (t) => {
   const wrong = sources.filter(
     (path) => pureFolders.includes(path.split('/')[1] ?? '') && /from 'node:/.test(read(path)),

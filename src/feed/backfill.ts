@@ -1,6 +1,7 @@
 import { Connection } from '../../packages/client/src/connection.ts';
 import { ClientError } from '../../packages/client/src/errors.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
+import { anySignal } from '../base/signals.ts';
 import type { Server } from '../protocol/log.ts';
 import type { FeedLog, Range } from './feed-log.ts';
 import type { FeedFolder } from './folder.ts';
@@ -147,7 +148,7 @@ export class Backfill {
   }
 
   #within(ms: number): AbortSignal {
-    return AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(ms)]);
+    return anySignal([this.#stopping.signal, AbortSignal.timeout(ms)]);
   }
 }
 

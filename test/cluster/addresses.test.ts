@@ -1,4 +1,5 @@
 import { cp } from 'node:fs/promises';
+import { join } from 'node:path';
 import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { askControl } from '../../src/operations/observe/control.ts';
@@ -81,6 +82,8 @@ t.test(
 
 t.test('a copy of a data directory does not vote beside the original', ciOnly, async (t) => {
   const servers = await Listed.of(t, 3);
+  // Only a time limit tells the leader that the original is paused.
+  servers.preload = join(import.meta.dirname, '../support/collect-often.mjs');
   await servers.startAll();
   const before = await untilThreeVoters(servers);
   const directory = await temporaryDirectory(t);

@@ -1,3 +1,4 @@
+import { anySignal } from '../../../src/base/signals.ts';
 import { ClientError } from './errors.ts';
 import type { CallOptions } from './options.ts';
 
@@ -116,7 +117,7 @@ export function eitherOf(
   other: AbortSignal | undefined,
 ): AbortSignal | undefined {
   if (one === undefined || other === undefined) return one ?? other;
-  return AbortSignal.any([one, other]);
+  return anySignal([one, other]);
 }
 
 /** The error of a call that an aborted signal has ended. */

@@ -1,3 +1,4 @@
+import { anySignal } from '../../../src/base/signals.ts';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { Connection } from './connection.ts';
 import { pause, untilAborted } from './deadline.ts';
@@ -116,7 +117,7 @@ async function askAll(
 ): Promise<Connection | undefined> {
   const found = new AbortController();
   const attempt = AbortSignal.timeout(ATTEMPT_TIMEOUT_MS);
-  const ended = AbortSignal.any([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
+  const ended = anySignal([found.signal, attempt, ...(signal === undefined ? [] : [signal])]);
   const { addresses } = servers;
   for (const address of addresses) answers.set(address, 'no answer');
   const attempts = addresses.map((address) => askOne(servers, address, answers, ended));

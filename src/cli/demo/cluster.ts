@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { Cluster } from '../../admin/cluster.ts';
 import { Failure } from '../../base/errors.ts';
+import { anySignal } from '../../base/signals.ts';
 import type { Terminal } from '../output/terminal.ts';
 import { DemoServer } from './server.ts';
 
@@ -48,7 +49,7 @@ export class DemoCluster {
     const cluster = new DemoCluster(folder, ports, environment);
     try {
       for (const server of cluster.servers) server.start();
-      await cluster.#untilVoters(AbortSignal.any([signal, AbortSignal.timeout(START_TIMEOUT_MS)]));
+      await cluster.#untilVoters(anySignal([signal, AbortSignal.timeout(START_TIMEOUT_MS)]));
       return cluster;
     } catch (error) {
       await cluster.close();

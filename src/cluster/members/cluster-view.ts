@@ -3,6 +3,7 @@ import { reportOf } from '../../admin/cluster.ts';
 import { isListening } from '../../admin/listening.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { anySignal } from '../../base/signals.ts';
 import type { ClusterView } from '../../gateway/ports/cluster-view.ts';
 import { type Config, electionTimeoutMs } from '../../operations/settings/config.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
@@ -38,7 +39,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
     feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {
-      const inTime = () => AbortSignal.any([signal, AbortSignal.timeout(REPORT_TIMEOUT_MS)]);
+      const inTime = () => anySignal([signal, AbortSignal.timeout(REPORT_TIMEOUT_MS)]);
       const timeout = inTime();
       const found = await reportOf(address, undefined, timeout, dial).catch(() => undefined);
       if (found !== undefined || !timeout.aborted) return found;

@@ -3,6 +3,7 @@ import type { Dial } from '../../../packages/client/src/socket.ts';
 import { Cluster } from '../../admin/cluster.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
+import { anySignal } from '../../base/signals.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import type { PlaceInCluster } from './place-in-cluster.ts';
@@ -31,7 +32,7 @@ export interface JoinDependencies {
  */
 export async function joinCluster(deps: JoinDependencies, signal: AbortSignal): Promise<void> {
   const over = new AbortController();
-  const ended = AbortSignal.any([signal, over.signal]);
+  const ended = anySignal([signal, over.signal]);
   await Promise.race([askLeader(deps, ended), moveAsLeader(deps, ended)]);
   over.abort();
 }
@@ -61,7 +62,7 @@ async function askLeader(
   let lastWarning = '';
   while (!signal.aborted) {
     try {
-      const attempt = AbortSignal.any([signal, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)]);
+      const attempt = anySignal([signal, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)]);
       const { members } = await cluster.members(attempt);
       if (members.some(({ id, address }) => id === self.id && address === self.address)) return;
       await cluster.join(self.id, self.address, attempt);

@@ -3,6 +3,7 @@ import type { Dial } from '../../../packages/client/src/socket.ts';
 import { leaderKnownBy } from '../../admin/cluster.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { anySignal } from '../../base/signals.ts';
 import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 
@@ -54,7 +55,7 @@ export class LeaderInquiry {
     const { servers } = consensus.latest.configuration;
     const voters = servers.filter(({ id, role }) => role === 'voter' && id !== self);
     const found = new AbortController();
-    const ended = AbortSignal.any([signal, found.signal, AbortSignal.timeout(LONGEST_SEARCH_MS)]);
+    const ended = anySignal([signal, found.signal, AbortSignal.timeout(LONGEST_SEARCH_MS)]);
     while (voters.length > 0 && !ended.aborted) {
       const answers = voters.map(({ address }) => anotherLeader(address, self, ended, dial));
       const leader = await Promise.any(answers).catch(() => undefined);

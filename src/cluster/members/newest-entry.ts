@@ -3,6 +3,7 @@ import { ClientError } from '../../../packages/client/src/errors.ts';
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Index, ServerId, Term } from '../../base/ids.ts';
+import { anySignal } from '../../base/signals.ts';
 import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { EntryName } from '../../protocol/log.ts';
@@ -69,7 +70,7 @@ export class NewestEntryQuestions {
     const present = this.#link;
     if (present?.leader === id && !present.busy && !present.connection.closed) return present;
     present?.connection.close();
-    const ended = AbortSignal.any([signal, AbortSignal.timeout(CONNECT_MS)]);
+    const ended = anySignal([signal, AbortSignal.timeout(CONNECT_MS)]);
     const connection = await Connection.open(address, ended, dial, MAX_ANSWER_BYTES);
     this.#link = { leader: id, connection, busy: false };
     return this.#link;

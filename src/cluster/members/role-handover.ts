@@ -3,6 +3,7 @@ import type { Dial } from '../../../packages/client/src/socket.ts';
 import { Cluster, describeServer } from '../../admin/cluster.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
+import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
 
 /** The dependencies of `handOverVote`. */
@@ -51,7 +52,7 @@ async function bestOf(
   standbys: readonly Server[],
   { dial, signal }: RoleHandoverDependencies,
 ): Promise<Server | undefined> {
-  const attempt = AbortSignal.any([signal, AbortSignal.timeout(DESCRIBE_TIMEOUT_MS)]);
+  const attempt = anySignal([signal, AbortSignal.timeout(DESCRIBE_TIMEOUT_MS)]);
   const answers = await Promise.all(
     standbys.map(async (server) => {
       const weight = await describeServer(server.address, attempt, dial).then(

@@ -1,6 +1,7 @@
 import type { Dial } from '../../../packages/client/src/socket.ts';
 import { pageOf } from '../../admin/cluster.ts';
 import type { ServerId } from '../../base/ids.ts';
+import { anySignal } from '../../base/signals.ts';
 import type { Server } from '../../protocol/log.ts';
 import { crc } from '../../storage/disk/crc.ts';
 import type { StoredPage } from '../../storage/scrub/damage.ts';
@@ -25,7 +26,7 @@ export async function findPage(
   page: StoredPage,
 ): Promise<Uint8Array | undefined> {
   const found = new AbortController();
-  const signal = AbortSignal.any([found.signal, AbortSignal.timeout(answerMs)]);
+  const signal = anySignal([found.signal, AbortSignal.timeout(answerMs)]);
   const answers = members()
     .filter(({ id, role }) => id !== self && role !== 'spare')
     .map(async ({ address }) => {

@@ -1,0 +1,30 @@
+import { setImmediate, setTimeout } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import t from 'tap';
+import { anySignal } from '../../src/base/signals.ts';
+
+setFlagsFromString('--expose-gc');
+const collectGarbage = runInNewContext('gc');
+
+t.test('a time limit outlives the garbage collector', async (t) => {
+  const never = new AbortController().signal;
+  const combined = anySignal([never, AbortSignal.timeout(200)]);
+  const nested = anySignal([never, anySignal([never, AbortSignal.timeout(200)])]);
+  // A weak reference holds its target until the task that made it has ended.
+  await setImmediate();
+  collectGarbage();
+  // Timers fire in the order of their ends, however busy the machine is.
+  await setTimeout(400);
+  t.equal(combined.reason?.name, 'TimeoutError');
+  t.equal(nested.reason?.name, 'TimeoutError');
+});
+
+t.test('the first source that is aborted gives the reason', async (t) => {
+  const [one, other] = [new AbortController(), new AbortController()];
+  const combined = anySignal([one.signal, other.signal]);
+  t.notOk(combined.aborted);
+  other.abort('the other');
+  one.abort('the one');
+  t.equal(combined.reason, 'the other');
+});
