@@ -45,6 +45,7 @@ for (const moving of ['none', 'long'] as const) {
         0,
         'no version stays pinned',
       );
+      t.equal(clients[0].harness.gateway.shared.statementCaches.count, 0, 'no statement stays');
     });
   };
 
@@ -72,6 +73,28 @@ for (const moving of ['none', 'long'] as const) {
     a.harness.consensus.commit();
     t.match(show(await a.next()), ok);
     t.equal(await a.query(both), '7|1|1');
+  });
+
+  test('statements that were repeated before follow a new schema', async (t, a, b) => {
+    const read = 'SELECT * FROM accounts WHERE id = ?';
+    const add = 'UPDATE accounts SET n = n + ? WHERE id = 1';
+    const race = async (meanwhile: string): Promise<string> => {
+      await a.exec('BEGIN CONCURRENT');
+      await a.query(read, 2);
+      await a.exec(add, 1);
+      t.match(await b.exec(meanwhile), ok);
+      return a.exec('COMMIT');
+    };
+    const neighbour = 'UPDATE accounts SET n = n + 1 WHERE id = 3';
+    t.match(await race(neighbour), ok);
+    t.match(await race(neighbour), ok);
+    const noting = `CREATE TRIGGER noting AFTER UPDATE ON accounts BEGIN UPDATE other SET n = new.n; END`;
+    t.match(await race(noting), ok);
+    t.equal(await b.query('SELECT n FROM other'), '103', 'the new trigger has run');
+    t.equal(await race('ALTER TABLE accounts ADD COLUMN more DEFAULT 1'), locked);
+    t.match(await race(neighbour), ok);
+    t.equal(await race('ALTER TABLE accounts RENAME TO renamed'), locked);
+    t.equal(await b.query('SELECT n FROM renamed WHERE id = 1'), '104');
   });
 
   test('a changed answer fails with nothing written, and is counted', async (t, a, b) => {

@@ -39,10 +39,10 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     file: transaction,
     patches: [
       {
-        find: '        drift = repeatStatement(connection, text, format, drift);\n',
+        find: '        drift = repeatStatement(connection, text, format, drift, repeated);\n',
         // SQLite forgets the violations that this pragma has deferred when it is switched off.
         replace: `        connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = ON')).statement?.finalize();
-        drift = repeatStatement(connection, text, format, drift);
+        drift = repeatStatement(connection, text, format, drift, repeated);
         connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = OFF')).statement?.finalize();\n`,
       },
     ],

@@ -2,8 +2,9 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { changedSlots } from '../../src/vfs/versions/changed-pages.ts';
+import { changedPages, changedSlots } from '../../src/vfs/versions/changed-pages.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
+import { TouchedPages } from '../../src/vfs/versions/touched-pages.ts';
 
 t.test('a copy that takes only changed pages stays equal to the database', (t) => {
   for (let seed = 1; seed <= 20; seed++) {
@@ -35,6 +36,18 @@ t.test('a copy that takes only changed pages stays equal to the database', (t) =
       for (const { page, slot } of changedSlots(store, version, since)) {
         if (slot !== 0 && !changed.has(page)) t.fail(`page ${page} has not changed`);
         copy[page - 1] = slot === 0 ? undefined : Buffer.from(store.memory.page(slot));
+      }
+      const listed = new Set(changedPages(store, version, since));
+      for (let i = 0; i < 20; i++) {
+        const pages = [2, 31, 32, 255, 256, 300, 65_536].map((most) => random.int(2, most));
+        const touched = new TouchedPages();
+        for (const page of [...pages, ...[...changed].filter(() => random.int(0, 9) === 0)]) {
+          touched.add(page);
+        }
+        const expected = [...listed].find((page) => touched.has(page)) ?? 0;
+        const found = touched.firstChangedIn(store, version, since);
+        if (found !== expected) t.fail(`seed ${seed}, step ${step}: ${found}, not ${expected}`);
+        if (listed.size > 1000) break;
       }
       since = version.number;
       changed = new Set();

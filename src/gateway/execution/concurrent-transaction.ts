@@ -186,7 +186,7 @@ export class ConcurrentTransaction {
 
   /** Runs all statements again on the head, as long as that is short. */
   #repeat(): Arrival {
-    const { connection, format, record, running, sqlThreads } = this.#context;
+    const { connection, format, record, repeated, running, sqlThreads } = this.#context;
     const { hasLongRead, texts } = record.buffer;
     const canMove = sqlThreads !== undefined;
     // This connection cannot return to the settings that the first statements had. That of a thread is new.
@@ -205,7 +205,7 @@ export class ConcurrentTransaction {
         if (present !== undefined && running.mustStop()) throw DqliteError.of('interrupted');
         present = text;
         connection.confined = canMove && text.hasLongSteps;
-        drift = repeatStatement(connection, text, format, drift);
+        drift = repeatStatement(connection, text, format, drift, repeated);
       }
     } catch (error) {
       if (!(error instanceof DqliteError)) throw error;

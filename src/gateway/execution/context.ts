@@ -4,6 +4,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
+import type { KeptStatements } from '../../sql/thread/repetition.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 import type { SessionLimits } from '../ports/limits.ts';
@@ -55,6 +56,7 @@ export interface ExecutionContext {
   readonly commits: Commits;
   readonly running: RunningTime;
   readonly record: TransactionRecord;
+  readonly repeated: KeptStatements;
   readonly tally: Tally;
   /** This server has lost the leadership in which the session opened the database. */
   readonly isLost: () => boolean;

@@ -16,6 +16,7 @@ const mostValueBytesHere = 512 * 1024;
 export class MainThread {
   readonly #context: ExecutionContext;
   readonly #savepoint: Savepoint;
+  #rollback: Statement | undefined;
 
   constructor(context: ExecutionContext) {
     this.#context = context;
@@ -125,13 +126,13 @@ export class MainThread {
   rollBack(runsAgain: boolean): void {
     const { connection } = this.#context;
     if (connection.autocommit) return;
-    const { statement } = connection.prepare(Buffer.from('ROLLBACK'));
+    this.#rollback ??= connection.prepare(Buffer.from('ROLLBACK')).statement;
+    const statement = this.#rollback;
     if (statement === undefined) return;
     try {
       statement.step();
     } finally {
       this.end(statement, runsAgain);
-      statement.finalize();
     }
   }
 

@@ -11,6 +11,7 @@ import { Executor } from '../execution/executor.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import { AnswerConditions } from '../reads/answer-conditions.ts';
+import { RepeatedStatements } from '../statements/repeated-statements.ts';
 import { RunningTime } from '../statements/running-time.ts';
 import { Commits } from '../writes/commits.ts';
 import { WriteAccess } from '../writes/write-access.ts';
@@ -40,6 +41,7 @@ export class OpenDatabase {
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
   readonly #record: TransactionRecord;
+  readonly #repeated: RepeatedStatements;
 
   /**
    * Opens the database of this name. The first write creates it if it does not exist.
@@ -94,6 +96,7 @@ export class OpenDatabase {
       onTableRebuilt: (table) => shared.onTableRebuilt?.(textOfName(database.name), table),
     });
     const record = new TransactionRecord(connection, sqlThreads !== undefined);
+    const repeated = new RepeatedStatements(shared.statementCaches);
     const context: ExecutionContext = {
       requester,
       clock,
@@ -108,6 +111,7 @@ export class OpenDatabase {
       commits,
       running,
       record,
+      repeated,
       tally: this.tally,
       isLost,
       convertsBegin: () => machine.settings.of(database.name).transactions === 'concurrent',
@@ -135,6 +139,7 @@ export class OpenDatabase {
     this.#common = common;
     this.#writeAccess = writeAccess;
     this.#record = record;
+    this.#repeated = repeated;
     common.join();
   }
 
@@ -216,6 +221,7 @@ export class OpenDatabase {
     this.executor.close();
     this.#common.leave();
     this.statements.close();
+    this.#repeated.close();
     this.#writeAccess.keepLock(false);
     this.#machine.close(this.#replica);
   }

@@ -1,17 +1,30 @@
 import { DqliteError } from '../../base/errors.ts';
+import { ParameterCursor } from '../../protocol/parameters.ts';
 import { RowDigest, type SeenRows } from '../../protocol/row-digest.ts';
 import { type RowFormat, RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
 import type { Connection, Counts, Statement } from '../engine.ts';
 import { Savepoint } from '../savepoint.ts';
 import { isDeterministic } from '../sqlite-failures.ts';
-import { compileBound } from './compile-bound.ts';
 import type { RepeatedText } from './messages.ts';
 
 /*
  * Work that moves to an SQL thread runs again there, although the client has seen some of its results. The same preconditions should
  * give the same results, but nothing relies on that: each result is compared with what the client has seen.
  */
+
+/** Keeps statements compiled from one repetition to the next. */
+export interface KeptStatements {
+  /** Undefined: the statement has to be compiled. */
+  take(sql: Uint8Array): Statement | undefined;
+  /** Keeps or frees a statement that has been reset. */
+  giveBack(statement: Statement): void;
+}
+
+const noneKept: KeptStatements = {
+  take: () => undefined,
+  giveBack: (statement) => statement.finalize(),
+};
 
 /**
  * Runs a statement of a transaction again. On a newer version triggers and cascades may change another number of rows, which only
@@ -23,6 +36,7 @@ export function repeatStatement(
   text: RepeatedText,
   format: RowFormat,
   drift: bigint,
+  kept = noneKept,
 ): bigint {
   const { outcome, preconditions } = text;
   connection.applySettings(preconditions.settings);
@@ -35,7 +49,8 @@ export function repeatStatement(
   const digest = new RowDigest();
   let failure: string | undefined;
   try {
-    run(connection, text, format, digest);
+    // The failure may have been the compiler's, so the compiler has to see the text again.
+    run(connection, text, format, digest, outcome.failure === undefined ? kept : noneKept);
   } catch (error) {
     if (!isDeterministic(error)) throw error;
     failure = error.message;
@@ -69,9 +84,11 @@ function run(
   text: RepeatedText,
   format: RowFormat,
   digest: RowDigest,
+  kept: KeptStatements,
 ): void {
   const { failure, hasRow, rows } = text.outcome;
-  const { statement } = compileBound(connection, text);
+  const statement = kept.take(text.sql) ?? connection.prepare(text.sql).statement;
+  if (statement === undefined) throw DqliteError.of('emptyStatement');
   // A client may have wanted no more rows of a read.
   const wasStopped = rows !== undefined && !rows.isWhole && failure === undefined;
   const step = (): void => {
@@ -92,11 +109,12 @@ function run(
     }
   };
   try {
+    new ParameterCursor(text).bind(statement, statement.parameterCount, true);
     // As on the main thread, because a savepoint makes FTS5 write what it has collected.
     if (statement.columnCount > 0 && !statement.readOnly) new Savepoint(connection).run(step);
     else step();
   } finally {
-    statement.finalize();
+    kept.giveBack(statement);
   }
 }
 

@@ -46,6 +46,24 @@ export function* changedSlots(
   yield* visit(tree.root, tree.levels, 0);
 }
 
+/** Whether `changedPages` would have this page. Looks only at the way to it. */
+export function hasChanged(
+  { memory, nodes }: PageNumbers,
+  tree: Tree & { readonly pageCount: number },
+  since: number,
+  page: number,
+): boolean {
+  if (page > tree.pageCount) return false;
+  let node = tree.root;
+  for (let span = entriesPerNode ** (tree.levels - 1); ; span /= entriesPerNode) {
+    if ((nodes.births[node] ?? 0) <= since) return false;
+    const child = nodes.get(node, Math.floor(page / span) % entriesPerNode);
+    if (child === 0) return true;
+    if (child < 0 || span === 1) return memory.slots.birthOf(Math.abs(child)) > since;
+    node = child;
+  }
+}
+
 function* row(page: number, slot: number): Generator<ChangedSlot> {
   for (let at = 0; at < entriesPerNode; at++) yield { page: page + at, slot: slot + at };
 }
