@@ -5,7 +5,7 @@ import { heapOptions } from '../../src/runtime/process/heap-options.ts';
 
 t.test('V8 still has the options for its heap', async (t) => {
   const options = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });
-  for (const [name] of heapOptions.map((option) => option.split('='))) {
+  for (const [name] of heapOptions.map((option) => option.replace('--no-', '--').split('='))) {
     t.ok(options.includes(`${name} (`), `V8 has no ${name} any more: see docs/design/runtime.md`);
   }
 });

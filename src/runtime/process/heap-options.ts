@@ -3,8 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 /**
  * An option of V8: a full garbage collection starts when the heap is 350 % larger than after the last one. By default V8
  * waits for about 50 %, which suits large heaps. The heaps of a server are small (10 MB) and get about 10 MB of garbage a
- * second: both threads would collect every second, for 10 to 30 ms. The option is not a public interface of V8. A V8 that
- * does not know the option ignores it.
+ * second: both threads would collect every second, for 10 to 30 ms.
  */
 const growth = '--heap-growing-percent=350';
 
@@ -14,7 +13,25 @@ const growth = '--heap-growing-percent=350';
  */
 const keptLayouts = '--retain-maps-for-n-gc=1000';
 
-export const heapOptions = [growth, keptLayouts] as const;
+/**
+ * When a load has ended, V8's memory reducer shrinks the heap with a collection that keeps no layouts. The next load then begins with a
+ * warm-up of many seconds. By default a pause of eight seconds is enough for that. Node.js has the option since version 26.
+ */
+const lateShrinking = '--memory-reducer-delay-ms=60000';
+
+/**
+ * When a small young generation is collected while many requests wait, V8 takes their objects for long-lived, and allocates them in the
+ * old generation from then on. There they keep all other objects of their requests alive: 30 MB a second under load over HTTP.
+ */
+const noPretenuring = '--no-allocation-site-pretenuring';
+
+/** None of these options is a public interface of V8. A V8 that does not know one says so, and ignores it. */
+export const heapOptions: readonly string[] = [
+  growth,
+  keptLayouts,
+  noPretenuring,
+  ...(Number.parseInt(process.versions.node, 10) >= 26 ? [lateShrinking] : []),
+];
 
 /**
  * Sets how V8 collects garbage in this process. Threads that start later are included. Each heap takes up
