@@ -57,6 +57,7 @@ export function baseCode(code: number): string {
 /** The name of an extended result code: SQLITE_CONSTRAINT_UNIQUE for 2067. */
 export function extendedCode(code: number): string {
   const base = baseCode(code);
-  const extension = extensions[base.slice('SQLITE_'.length)]?.[(code >> 8) - 1];
+  // The codes of dqlite itself, such as 1005, have no name of SQLite's, and so no extension.
+  const extension = extensions[baseNames[(code & 0xff) - 1] ?? '']?.[(code >> 8) - 1];
   return extension ? `${base}_${extension}` : base;
 }

@@ -1,0 +1,71 @@
+import t from 'tap';
+import { cNodeMissing } from '../interop/c-node.ts';
+import { metricOf, Subscriber } from '../support/subscriber.ts';
+import { MixedCluster } from './mixed-cluster.ts';
+
+t.setTimeout(240_000);
+
+const lineOf = (n: number) => `{"rows":[{"n":${n}}]}`;
+
+/** More entries than a leader keeps behind its snapshot, and more bytes than it sends to a server that does not answer. */
+const MISSED_WRITES = 80;
+
+/** Server 1 leads, and a live query on server 2 has seen a write. */
+async function followed(t, firstPort: number) {
+  const cluster = await MixedCluster.create(t, { firstPort, latencyMs: 200 });
+  await cluster.add('dqlited');
+  const follower = await cluster.add('dqlited', 'standby');
+  const set = (n: number) => cluster.exec('app', `UPDATE t SET n = ${n}`);
+  await cluster.transaction('app', [
+    'CREATE TABLE IF NOT EXISTS t (id PRIMARY KEY, n)',
+    'CREATE TABLE IF NOT EXISTS filler (id PRIMARY KEY, bytes)',
+    'REPLACE INTO t VALUES (1, 0)',
+  ]);
+  const subscribe = () =>
+    Subscriber.open(t, `http://${follower.address}/app/live`, 'SELECT n FROM t');
+  const live = await subscribe();
+  await live.until(lineOf(0));
+  await set(1);
+  await live.until(lineOf(1));
+  return { cluster, follower, live, set, subscribe };
+}
+
+t.test('a live query sees a write that only a snapshot brings to its server', async (t) => {
+  const { cluster, follower, live, set } = await followed(t, 22740);
+  const snapshots = () => metricOf(follower.address, 'dqlited_snapshots_received_total');
+  const before = await snapshots();
+  let n = 1;
+  // The sockets of a paused server hold some entries, so it may catch up without a snapshot.
+  for (let round = 0; round < 10 && (await snapshots()) === before; round++) {
+    process.kill(follower.process.processId, 'SIGSTOP');
+    for (let i = 0; i < 2 * MISSED_WRITES; i++) {
+      await cluster.exec('app', 'REPLACE INTO filler VALUES (1, randomblob(300000))');
+      if (i === MISSED_WRITES) await set(++n);
+    }
+    process.kill(follower.process.processId, 'SIGCONT');
+    await live.until(lineOf(n));
+    await set(++n);
+    await live.until(lineOf(n));
+  }
+  t.ok((await snapshots()) > before, 'the server has got a snapshot');
+  t.strictSame(
+    live.lines,
+    Array.from({ length: n + 1 }, (_, i) => lineOf(i)),
+  );
+});
+
+t.test(
+  'under a C leader a live query ends with the cause, and does not fall silent',
+  { skip: cNodeMissing() ?? false },
+  async (t) => {
+    const { cluster, live, set, subscribe } = await followed(t, 22760);
+    await cluster.lead(await cluster.add('C'));
+    await set(2);
+    const cause = /"code":"SQLITE_ERROR".*the leader is a server of C dqlite/;
+    await live.ending();
+    t.match(live.lines.at(-1), cause);
+    const refused = await subscribe();
+    await refused.until(cause);
+    t.equal(refused.answer.statusCode, 400);
+  },
+);
