@@ -19,7 +19,7 @@ async function examine(): Promise<void> {
     const { image, missing } = examined;
     if (missing.length > 0 && !force) {
       throw new Failure(
-        `${name} needs ${describeMissing(missing)}, which dqlited lacks: --force loads it anyway, and what needs this fails until you drop it`,
+        `${name} needs ${describeMissing(missing)}, which dqlited lacks: \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it`,
       );
     }
     // A rebuild could hide damage.

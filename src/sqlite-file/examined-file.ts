@@ -177,7 +177,7 @@ export class ExaminedFile {
     const isGzip = this.#header().readUInt16BE(0) === 0x1f8b;
     const first = isGzip ? 'unpack a database with gunzip, ' : '';
     return new UsageError(
-      `${this.#name} is not an SQLite database, or its header is damaged or encrypted: ${first}for CSV or JSON add --table NAME, and for a file with SQL use \`dqlited sql\``,
+      `${this.#name} is not an SQLite database, or its header is damaged or encrypted: ${first}for CSV or JSON use \`dqlited import --table NAME\`, and for a file with SQL \`dqlited sql\``,
     );
   }
 

@@ -283,7 +283,7 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
   t.match(await load(''), { code: 2, err: /has no rows/ });
   t.match(await dqlited(['import', 'x', fileWith(clean), ...servers]), {
     code: 2,
-    err: /add --table NAME/,
+    err: /dqlited import --table NAME/,
   });
   t.match(await dqlited(['import', 'x', fileWith(clean), '--skip', '1', ...servers]), {
     code: 2,
