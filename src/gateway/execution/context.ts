@@ -56,6 +56,7 @@ export interface ExecutionContext {
   readonly commits: Commits;
   readonly running: RunningTime;
   readonly record: TransactionRecord;
+  /** The compiled statements with which concurrent transactions run again. */
   readonly repeated: KeptStatements;
   readonly tally: Tally;
   /** This server has lost the leadership in which the session opened the database. */

@@ -3,8 +3,8 @@ import type { KeptStatements } from '../../sql/thread/repetition.ts';
 import { cacheKey, StatementCache, type StatementCaches } from './statement-cache.ts';
 
 /**
- * The compiled statements with which one session repeats its concurrent transactions. They are not those of the client, who may have freed
- * them before the COMMIT. To compile them anew would take as long as to run them.
+ * The compiled statements with which one session repeats its concurrent transactions. The client's own statements cannot serve, because
+ * the client may free them before the COMMIT. To compile a statement anew takes as long as to run it.
  */
 export class RepeatedStatements implements KeptStatements {
   readonly #cache: StatementCache;
@@ -21,7 +21,7 @@ export class RepeatedStatements implements KeptStatements {
   }
 
   giveBack(statement: Statement): void {
-    // Throws when the engine has failed, which no other call must reach.
+    // `reset` throws when the engine has failed. `clearBindings` would call into the failed engine.
     statement.reset();
     if (statement.parameterCount > 0) statement.clearBindings();
     this.#cache.giveBack(cacheKey(statement.sql, this.#maxTextBytes), statement);

@@ -15,7 +15,7 @@ const keptLayouts = '--retain-maps-for-n-gc=1000';
 
 /**
  * When a load has ended, V8's memory reducer shrinks the heap with a collection that keeps no layouts. The next load then begins with a
- * warm-up of many seconds. By default a pause of eight seconds is enough for that. Node.js has the option since version 26.
+ * warm-up of many seconds. By default the reducer starts after a pause of eight seconds. Node.js has the option since version 26.
  */
 const lateShrinking = '--memory-reducer-delay-ms=60000';
 
@@ -25,7 +25,7 @@ const lateShrinking = '--memory-reducer-delay-ms=60000';
  */
 const noPretenuring = '--no-allocation-site-pretenuring';
 
-/** None of these options is a public interface of V8. A V8 that does not know one says so, and ignores it. */
+/** The options that `setHeapOptions` sets. V8 may drop any of them in a new version: it then prints an error, and runs without that option. */
 export const heapOptions: readonly string[] = [
   growth,
   keptLayouts,

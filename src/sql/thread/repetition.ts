@@ -109,6 +109,7 @@ function run(
     }
   };
   try {
+    // `compileBound` would free a kept statement when binding fails.
     new ParameterCursor(text).bind(statement, statement.parameterCount, true);
     // As on the main thread, because a savepoint makes FTS5 write what it has collected.
     if (statement.columnCount > 0 && !statement.readOnly) new Savepoint(connection).run(step);
