@@ -244,11 +244,16 @@ t.test('a client that does not read holds up nobody, and then gets the last resu
 
 t.test('a reader that has stalled for --query-stall-timeout is dropped', ciOnly, async (t) => {
   await untilOpen(0);
-  await ask(`${base}/api/settings/queryStallTimeout`, { method: 'PUT', body: '200' });
   const sent = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
   t.teardown(() => sent.destroy());
   const [answer] = await once(sent.end('SELECT hex(zeroblob(8000000))'), 'response');
   t.equal(answer.statusCode, 200, 'the subscription has begun');
+  t.equal(await open(), 1);
+  // The limit also counts while the server makes the line from the rows, so it is lowered only when the line is complete.
+  const limitTo = (body: string) =>
+    ask(`${base}/api/settings/queryStallTimeout`, { method: 'PUT', body });
+  t.teardown(() => limitTo('60s'));
+  t.equal((await limitTo('200')).status, 200);
   await untilOpen(0);
 });
 
