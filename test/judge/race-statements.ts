@@ -38,6 +38,8 @@ export const raceContent: readonly Statement[] = [
   'PRAGMA integrity_check',
 ].map((sql) => query(sql));
 
+export const raceTokens: Statement = query('SELECT * FROM tokens ORDER BY id');
+
 export function raceRead(random: Random): Statement {
   const [id, room] = [random.int(1, 6), random.int(1, 3)];
   return pick(random, [

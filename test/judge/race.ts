@@ -13,6 +13,7 @@ import {
   raceRead,
   raceSchema,
   raceSchemaChange,
+  raceTokens,
   raceWrite,
 } from './race-statements.ts';
 import type { Servers } from './servers.ts';
@@ -168,6 +169,7 @@ export class Race {
     if (told.outcome === 'lost') return this.#hangUp(session);
     if (told.outcome === 'unknown') return this.#settle([told]);
     await this.#advance(await this.#replayed([told]));
+    await this.#learnTokens([told]);
   }
 
   async #inTransaction(session: Session, open: Open, statement: Statement): Promise<void> {
@@ -211,6 +213,7 @@ export class Race {
     const advanced = this.#replayed(all).then((judge) => this.#advance(judge));
     if (open.hasEffect) await advanced;
     else await mismatchOf(advanced);
+    await this.#learnTokens(all);
     this.#tally.committed++;
     if (open.hasEffect && this.#commits > open.commitsBefore + 1) this.#tally.overtaken++;
     await this.#forget(session);
@@ -252,6 +255,20 @@ export class Race {
     await this.#committed.close();
     this.#committed = judge;
     this.#commits++;
+  }
+
+  /**
+   * Reads the random values that a commit has written. The judge takes any value for one that nobody has read, so it could not tell
+   * whether a transaction has seen the token before this commit or after it.
+   */
+  async #learnTokens(committed: readonly Told[]): Promise<void> {
+    if (!committed.some(({ statements }) => textOf(statements).includes('randomblob'))) return;
+    const seen: Seen[] = [];
+    await this.#repeating(async (connection) => {
+      seen[0] = { rows: valuesOf(await connection.query(raceTokens.sql)) };
+    });
+    this.transcript.push(`-- the tokens are ${shortly(seen[0])}`);
+    await this.#committed.hear('tokens', { statements: [raceTokens], outcome: 'done', seen });
   }
 
   /** Ends all sessions, and compares the content. @param inDoubt a transaction whose last answer is lost */
