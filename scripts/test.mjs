@@ -45,6 +45,16 @@ const leftOut = [];
 const failedTasks = [];
 /** How long each task took. */
 const times = [];
+/** The processes of the tasks that have not ended. */
+const running = new Set();
+
+// The signals of the terminal do not reach other sessions.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
+  process.once(signal, () => {
+    for (const child of running) signalGroup(child, signal);
+    process.kill(process.pid, signal);
+  });
+}
 
 await setUpOrExit();
 // The loader for TypeScript is there only after the set-up.
@@ -153,12 +163,16 @@ function failures(lines) {
   return lines.filter((line) => !/^\s*(ok \d+|TAP version|1\.\.\d+|# (Subtest|time)|$)/.test(line));
 }
 
-/** Runs a script with Node, and returns its exit code and the lines of its output. */
+/**
+ * Runs a script with Node, and returns its exit code and the lines of its output. The script gets a session of its own, because Linux
+ * divides the processors among sessions first. Otherwise one busy test file starves the threads of low priority in another one's servers.
+ */
 function run(args) {
   const env = { ...inherited, ...noTelemetry, TAP_TIMEOUT: '300' };
   const stdio = ['ignore', 'pipe', 'pipe'];
-  const child = spawn(process.execPath, args, { cwd: root, stdio, env });
-  const timer = setTimeout(() => child.kill('SIGKILL'), FILE_TIMEOUT_MS);
+  const child = spawn(process.execPath, args, { cwd: root, stdio, env, detached: true });
+  running.add(child);
+  const timer = setTimeout(() => signalGroup(child, 'SIGKILL'), FILE_TIMEOUT_MS);
   const lines = [];
   for (const stream of [child.stdout, child.stderr]) {
     createInterface({ input: stream }).on('line', (line) => lines.push(line));
@@ -166,7 +180,17 @@ function run(args) {
   return new Promise((resolve) => {
     child.on('close', (code) => {
       clearTimeout(timer);
+      running.delete(child);
       resolve({ code, lines });
     });
   });
+}
+
+/** Sends a signal to a script and to the processes that it has started. */
+function signalGroup(child, signal) {
+  try {
+    process.kill(-child.pid, signal);
+  } catch {
+    // They have all ended.
+  }
 }

@@ -66,9 +66,14 @@ const shortFiles = [
 
 /** Files that need the processors for themselves. They run at the end, one after the other. */
 const filesThatRunAlone = [
-  // The scrub and the archive work at the lowest priority, so any other test can starve them.
+  // The scrub, the archive and long statements work at the lowest priority. In a control group, where Linux does not divide the
+  // processors among sessions, any other test can starve them.
   'durability/scrub',
   'archive/failing-bucket',
+  'durability/large-database',
+  'durability/large-import',
+  'durability/larger-than-memory',
+  'client/shared-reads',
   // The election timeout is half a second, and the test expects no election.
   'server/raft-thread',
 ];

@@ -1,10 +1,12 @@
-import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { names, plannedPaths } from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
+import { until } from './support/until.ts';
 
 const runner = join(import.meta.dirname, '../scripts/test.mjs');
 
@@ -42,6 +44,33 @@ t.test('a skip counts as a skip, and fails CI unless it is listed', async (t) =>
 
 t.test('a file that ends before its first test fails the run', async (t) => {
   t.match(await run(t, 'process.exit(0);', ''), { status: 1, total: /^0 passed, 1 failed$/ });
+});
+
+t.test('an interrupt ends the files that run', async (t) => {
+  const cwd = await temporaryDirectory(t);
+  const file = join(cwd, 'one.test.mjs');
+  writeFileSync(
+    file,
+    `import { writeFileSync } from 'node:fs';
+    const write = (name) => writeFileSync(new URL(name, import.meta.url), '');
+    process.prependListener('SIGINT', () => {
+      write('interrupted');
+      process.exit(1);
+    });
+    setTimeout(() => {}, 120_000);
+    write('begun');`,
+  );
+  const child = spawn(...outside(process.execPath, [runner, file]), { cwd, stdio: 'ignore' });
+  t.teardown(() => child.kill());
+  const untilWritten = (name: string) =>
+    until(
+      () => existsSync(join(cwd, name)),
+      () => `the test file writes "${name}"`,
+    );
+  await untilWritten('begun');
+  child.kill('SIGINT');
+  t.strictSame(await once(child, 'exit'), [null, 'SIGINT']);
+  await untilWritten('interrupted');
 });
 
 t.test('each entry of the plan names a file', async (t) => {
