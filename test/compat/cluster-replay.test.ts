@@ -78,8 +78,8 @@ const recordings: readonly ClusterRecording[] = [
  * leader would give other answers than the recording.
  */
 const flags = ['--busy-timeout', '0', '--slow-disk-handover', '0'];
-/** With this latency the election timeout is 600 ms. */
-const LATENCY_MS = 40;
+/** With this latency the election timeout is 1.5 s. Some requests must arrive within it after a server is killed. */
+const LATENCY_MS = 100;
 const FIRST_PORT = 22400;
 /** The number of the role in requests. */
 const STANDBY = 1;
