@@ -219,7 +219,15 @@ export class Progress {
   burst(now: Instant, heartbeatMs: number): number {
     const probe = this.#probe;
     if (this.echoes || probe === undefined || now < probe.since + heartbeatMs) return 1;
-    return Math.min(probe.ahead + 1, maxBurst);
+    return this.isBeyondCounting ? 1 : probe.ahead + 1;
+  }
+
+  /**
+   * One burst would not bring enough answers to prove a round. A lost message counts as unanswered for the rest of the term, so this
+   * lasts after the follower was away. Only a new entry proves a round then (`proveByEntry` in reads.ts).
+   */
+  get isBeyondCounting(): boolean {
+    return !this.echoes && (this.#probe?.ahead ?? 0) >= maxBurst;
   }
 
   /**

@@ -36,7 +36,7 @@ import { advanceChange, advanceParting, depose, isDeposed, onChange } from './me
 import type { PeerMessage } from './messages.ts';
 import type { RaftOptions } from './options.ts';
 import { Outbox } from './outbox.ts';
-import { advanceReads, onRead, renewLease } from './reads.ts';
+import { advanceReads, onRead, proveByEntry, renewLease } from './reads.ts';
 import { onEntriesRead } from './released-entries.ts';
 import type { ReleasedEntry } from './released-entry.ts';
 import {
@@ -379,6 +379,7 @@ function lead(core: Core, leader: Leader): void {
   renewLease(core, leader);
   const round = advanceReads(core, leader);
   const deposed = isDeposed(core);
+  if (!deposed) proveByEntry(core, leader);
   replicate(core, leader, due || round || deposed);
   if (deposed) depose(core, leader);
 }

@@ -1,7 +1,8 @@
 import { after, type Core, forever, type Leader, never, voters } from './core.ts';
 import type { Ticket } from './events.ts';
 import { reachedByVoters } from './quorum.ts';
-import type { Instant } from './types.ts';
+import { appendEntry } from './replication.ts';
+import type { Instant, Server } from './types.ts';
 
 /**
  * Handles a linearizable read (ReadIndex; Raft dissertation, section 6.4). The read gets the present commit index as
@@ -43,6 +44,22 @@ export function advanceReads(core: Core, leader: Leader): boolean {
   reads.round = leader.rounds.begin(core.now, core.log.lastIndex);
   for (const progress of leader.progress.values()) progress.probeFrom(reads.round, core.now);
   return true;
+}
+
+/**
+ * Appends a barrier when the round of reads waits for a voter whose answers the leader cannot count. A follower that confirms an entry
+ * has accepted this leader after the entry was made.
+ */
+export function proveByEntry(core: Core, leader: Leader): void {
+  const { reads, rounds } = leader;
+  if (reads.inRound.length === 0 || leader.transfer !== undefined || core.lacksSpace) return;
+  if (rounds.newestBefore(core.log.lastIndex) >= reads.round) return;
+  const needsEntry = ({ id }: Server): boolean => {
+    const progress = leader.progress.get(id);
+    if (progress?.isBeyondCounting !== true) return false;
+    return core.now < after(progress.heardAt, core.options.electionTimeoutMs);
+  };
+  if (voters(core).some(needsEntry)) appendEntry(core, 'barrier', Buffer.alloc(8));
 }
 
 /** Whether the leader knows which entries are committed. It does when an entry of its own term is (Raft paper, section 8). */

@@ -257,10 +257,13 @@ t.test(
 
 t.test('if answers may be lost, several heartbeats are sent at once', (t) => {
   const { progress, rounds } = follower();
-  for (let n = 0; n < 30; n++) progress.sent(instant(n), rounds.begin(instant(n), index(5)));
+  for (let n = 0; n < 15; n++) progress.sent(instant(n), rounds.begin(instant(n), index(5)));
   progress.probeFrom(rounds.begin(instant(100), index(5)), instant(100));
   t.equal(progress.burst(instant(149), 50), 1, 'one during the first heartbeat interval');
-  t.equal(progress.burst(instant(150), 50), 16, 'at most 16');
+  t.equal(progress.burst(instant(150), 50), 16, 'one more than there are without an answer');
+  progress.sent(instant(100), rounds.current);
+  progress.probeFrom(rounds.current, instant(100));
+  t.equal(progress.burst(instant(150), 50), 1, 'one when 16 would not be enough');
   progress.answered(instant(151), 1, index(0), rounds);
   t.equal(progress.burst(instant(200), 50), 1, 'always one if the answers have rounds');
   t.end();

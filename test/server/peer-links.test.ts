@@ -4,12 +4,14 @@ import { PassThrough } from 'node:stream';
 import t from 'tap';
 import type { ServerId, Term } from '../../src/base/ids.ts';
 import { peerLimits } from '../../src/cluster/peers/peer-limits.ts';
+import { PeerQueue } from '../../src/cluster/peers/peer-queue.ts';
 import {
   DescriptorReceiver,
   DescriptorSender,
 } from '../../src/cluster/raft-thread/peer-handover.ts';
 import { borrowSocket, lendSocket } from '../../src/cluster/raft-thread/peer-relay.ts';
 import { connectTo } from '../../src/native/endpoints.ts';
+import { encodePeerMessage } from '../../src/protocol/peer-codec.ts';
 import { connectedChannels } from '../threads/channels.ts';
 import {
   adopt,
@@ -83,18 +85,20 @@ t.test('links connect to host names, IPv6 addresses and abstract unix sockets', 
   }
 });
 
-t.test('the messages of one turn arrive in order, with only the newest heartbeat', async (t) => {
+t.test('the messages of one turn arrive in order, with every heartbeat', async (t) => {
   const peer = await listen(t);
   const world = worldFor(t);
   const to = { id: 2n as ServerId, address: peer.address };
   const sent = [result(1), append(1, 8), heartbeat(1), append(1, 4096), heartbeat(1)];
   for (const message of sent) world.peers.send({ to, message });
-  await until(() => peer.bytes().length > 4096 && messagesIn(peer.bytes()).length === 4);
-  t.same(
-    messagesIn(peer.bytes()),
-    ['appendEntriesResult', 'appendEntries', 'appendEntries', 'appendEntries'],
-    'the second heartbeat has replaced the first',
-  );
+  await until(() => peer.bytes().length > 4096 && messagesIn(peer.bytes()).length === 5);
+  t.same(messagesIn(peer.bytes()), ['appendEntriesResult', ...Array(4).fill('appendEntries')]);
+});
+
+t.test('only the newest heartbeat waits for a peer that takes nothing', async (t) => {
+  const queue = new PeerQueue({ queuedBytes: 1 << 20, queuedMessages: 100 });
+  for (let i = 0; i < 5; i++) queue.push(heartbeat(1, i), true);
+  t.same(queue.take(1 << 20), encodePeerMessage(heartbeat(1, 4)));
 });
 
 for (const reads of ['at once', 'late']) {

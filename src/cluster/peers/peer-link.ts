@@ -80,7 +80,7 @@ export class PeerLink {
     if (this.#state === 'closed') return;
     if (this.#streaming !== undefined && message.term > this.#streaming.term)
       this.abandonSnapshot();
-    if (!this.#queue.push(message)) {
+    if (!this.#queue.push(message, this.#outlet?.writing === true)) {
       this.#deps.unreachable(this.#id);
       return;
     }

@@ -31,13 +31,16 @@ export class PeerQueue {
   }
 
   /**
-   * Adds a message. A new heartbeat replaces the one before. Returns false when the queue is full: the message is dropped.
+   * Adds a message. Returns false when the queue is full: the message is dropped.
+   * @param isBlocked the peer has not taken the last write. Only then a new heartbeat replaces the one before: Raft sends several at once
+   * when it needs the answer to each
    */
-  push(message: WirePeerMessage): boolean {
+  push(message: WirePeerMessage, isBlocked: boolean): boolean {
     const carriesEntries = message.kind === 'appendEntries' && message.entries.length > 0;
     const isHeartbeat = message.kind === 'appendEntries' && !carriesEntries;
     if (this.#holding) this.#removeKind(message.kind);
-    else if (isHeartbeat && this.#heartbeat !== undefined) this.#remove(this.#heartbeat);
+    else if (isBlocked && isHeartbeat && this.#heartbeat !== undefined)
+      this.#remove(this.#heartbeat);
     if (this.#waiting.length >= this.#limits.queuedMessages) return false;
     const pieces = encodePeerMessage(message);
     let sizeBytes = 0;
@@ -63,8 +66,10 @@ export class PeerQueue {
   keepNewest(): void {
     const newest = new Map<string, Waiting>();
     for (const waiting of this.#waiting) {
-      if (waiting.pieces !== undefined && !waiting.carriesEntries)
-        newest.set(waiting.kind, waiting);
+      if (waiting.pieces === undefined || waiting.carriesEntries) continue;
+      // A map keeps the place of a key, but the messages must keep their order.
+      newest.delete(waiting.kind);
+      newest.set(waiting.kind, waiting);
     }
     this.clear();
     for (const waiting of newest.values()) {

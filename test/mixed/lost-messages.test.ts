@@ -1,0 +1,36 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
+import { cNodeMissing } from '../interop/c-node.ts';
+import { MixedCluster } from './mixed-cluster.ts';
+
+t.setTimeout(300_000);
+
+/** A heartbeat every 150 ms, and a lease of 500 ms. */
+const LATENCY_MS = 100;
+const AWAY_MS = 5000;
+const BEYOND_LEASE_MS = 600;
+
+t.test(
+  'a leader goes on reading after each of its C followers was away',
+  { skip: cNodeMissing() ?? false },
+  async (t) => {
+    const cluster = await MixedCluster.create(t, { firstPort: 22820, latencyMs: LATENCY_MS });
+    const leader = await cluster.add('dqlited');
+    const followers = [await cluster.add('C'), await cluster.add('C')];
+    await cluster.exec('app', 'CREATE TABLE IF NOT EXISTS t (n PRIMARY KEY)');
+    for (const [n, follower] of followers.entries()) {
+      await follower.process.kill();
+      await pause(AWAY_MS);
+      await cluster.restart(follower);
+      await cluster.exec('app', `REPLACE INTO t VALUES (${n})`);
+    }
+
+    const database = await connect({ servers: [leader.address], database: 'app' });
+    t.teardown(() => database.close());
+    for (let read = 0; read < 15; read++) {
+      await pause(BEYOND_LEASE_MS);
+      t.equal(await database.query('SELECT count(*) FROM t').value(), 2);
+    }
+  },
+);
