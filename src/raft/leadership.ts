@@ -12,7 +12,7 @@ import {
 } from './core.ts';
 import { Progress } from './progress.ts';
 import { reachedByVoters } from './quorum.ts';
-import { appendEntry } from './replication.ts';
+import { appendBarrier } from './replication.ts';
 import { Rounds } from './rounds.ts';
 import type { Index, Instant, ServerId } from './types.ts';
 
@@ -47,7 +47,7 @@ export function becomeLeader(core: Core): void {
     waitsSince: forever,
     leaseUntil: never,
   };
-  appendEntry(core, 'barrier', Buffer.alloc(8));
+  appendBarrier(core);
 }
 
 /**

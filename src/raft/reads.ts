@@ -1,7 +1,7 @@
 import { after, type Core, forever, type Leader, never, voters } from './core.ts';
 import type { Ticket } from './events.ts';
 import { reachedByVoters } from './quorum.ts';
-import { appendEntry } from './replication.ts';
+import { appendBarrier } from './replication.ts';
 import type { Instant, Server } from './types.ts';
 
 /**
@@ -59,7 +59,7 @@ export function proveByEntry(core: Core, leader: Leader): void {
     if (progress?.isBeyondCounting !== true) return false;
     return core.now < after(progress.heardAt, core.options.electionTimeoutMs);
   };
-  if (voters(core).some(needsEntry)) appendEntry(core, 'barrier', Buffer.alloc(8));
+  if (voters(core).some(needsEntry)) appendBarrier(core);
 }
 
 /** Whether the leader knows which entries are committed. It does when an entry of its own term is (Raft paper, section 8). */

@@ -30,6 +30,11 @@ export function appendEntry(core: Core, type: Entry['type'], data: Buffer): Inde
   return index;
 }
 
+/** Adds an entry that changes no database. */
+export function appendBarrier(core: Core): void {
+  appendEntry(core, 'barrier', Buffer.alloc(8));
+}
+
 /** Whether a member gets entries and heartbeats. Voters and standbys do. A spare does only while it is being promoted. */
 function isFed(leader: Leader, server: Server): boolean {
   if (server.role !== 'spare') return true;

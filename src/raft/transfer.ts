@@ -10,7 +10,7 @@ import {
 } from './core.ts';
 import type { Ticket } from './events.ts';
 import type { Progress } from './progress.ts';
-import { appendEntry } from './replication.ts';
+import { appendBarrier } from './replication.ts';
 import { isFit } from './space.ts';
 import type { Instant, Server, ServerId } from './types.ts';
 
@@ -108,7 +108,7 @@ export function advanceTransfer(core: Core, leader: Leader, again: boolean): voi
     leader.transfer = undefined;
     if (transfer.ticket !== undefined) outbox.refuse(transfer.ticket, 'transferFailed');
     // A TimeoutNow may still arrive. The target obeys only if its log ends exactly at the given index, so add an entry.
-    if (transfer.sentIndex !== undefined) appendEntry(core, 'barrier', Buffer.alloc(8));
+    if (transfer.sentIndex !== undefined) appendBarrier(core);
     return;
   }
   if (leader.progress.get(target.id)?.match !== log.lastIndex) return;
