@@ -48,7 +48,7 @@ const times = [];
 /** The processes of the tasks that have not ended. */
 const running = new Set();
 
-// The signals of the terminal do not reach other sessions.
+// Each task has a session of its own (see `run`), which the signals of the terminal do not reach.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   process.once(signal, () => {
     for (const child of running) signalGroup(child, signal);
@@ -191,6 +191,6 @@ function signalGroup(child, signal) {
   try {
     process.kill(-child.pid, signal);
   } catch {
-    // They have all ended.
+    // The script and its processes have ended already.
   }
 }

@@ -223,8 +223,8 @@ export class Progress {
   }
 
   /**
-   * One burst would not bring enough answers to prove a round. A lost message counts as unanswered for the rest of the term, so this
-   * lasts after the follower was away. Only a new entry proves a round then (`proveByEntry` in reads.ts).
+   * The follower owes more answers than a burst of heartbeats can bring, so the leader proves a round with a new entry (`proveByEntry`
+   * in reads.ts). A lost message counts as unanswered for the rest of the term, also when the follower is well again.
    */
   get isBeyondCounting(): boolean {
     return !this.echoes && (this.#probe?.ahead ?? 0) >= maxBurst;

@@ -8,6 +8,7 @@ t.setTimeout(300_000);
 
 /** A heartbeat every 150 ms, and a lease of 500 ms. */
 const LATENCY_MS = 100;
+/** A follower misses more heartbeats in this time than the leader sends in one burst. */
 const AWAY_MS = 5000;
 const BEYOND_LEASE_MS = 600;
 
