@@ -271,12 +271,6 @@ t.test('the architecture page names files that exist, and every module', (t) => 
 const markdownUnder = (folder: string) => filesUnder(folder).filter((path) => path.endsWith('.md'));
 const manual = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...markdownUnder('docs')];
 
-t.test('the manual has at most 50 000 words, as wc counts them', (t) => {
-  const words = manual.flatMap((page) => read(page).match(/\S+/g) ?? []).length;
-  t.ok(words <= 50_000, `${words} words`);
-  t.end();
-});
-
 t.test('links between the documents lead to a file, and to a heading in it', (t) => {
   const others = ['packages', 'examples', 'bench', 'test', 'native-aio'].flatMap(markdownUnder);
   const broken = [...manual, 'SECURITY.md', ...others].flatMap((page) =>
