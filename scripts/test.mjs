@@ -1,7 +1,7 @@
 /**
  * `npm test`: sets up the checkout, checks types, lint and format, and runs the tests as test/plan.ts says. Prints a line with the time
  * of each file, the report of each failure, and at the end what did not run. test.log keeps all reports and times. The last line is
- * `N passed, N failed[, N skipped]`. Each file runs once. Arguments are test files: `npm test -- test/server/config.test.ts`.
+ * `N passed, N failed[, N skipped]`. Each file runs once. Arguments are test files: `npm test -- test/raft/paper.test.ts`.
  */
 import { spawn } from 'node:child_process';
 import { createWriteStream, readdirSync } from 'node:fs';

@@ -11,7 +11,7 @@ const longFiles = [
   'packaging/',
   'mixed/',
   'interop/',
-  'cluster/',
+  'multi-server/',
   'durability/',
   'archive/',
   'docs/',
@@ -42,14 +42,14 @@ const longFiles = [
   'gateway/same-answers',
   'live/cluster',
   'serializability/cluster',
-  'server/access-over-tls',
-  'server/http-limits',
-  'server/http-login',
+  'security/access/access-over-tls',
+  'frontends/http/http-limits',
+  'frontends/http/http-login',
   'server/larger-transactions',
   'server/long-statements',
-  'server/tls',
-  'server/tokens',
-  'server/lasting-streams',
+  'security/tls/tls',
+  'security/access/tokens',
+  'sessions/lasting-streams',
   'server/writes-together',
 ];
 
@@ -57,7 +57,7 @@ const longFiles = [
 const shortFiles = [
   'sim/sim',
   'judge/judge',
-  'cluster/http',
+  'multi-server/http',
   'durability/kill',
   'archive/simulation',
   'archive/periods',
@@ -75,7 +75,7 @@ const filesThatRunAlone = [
   'durability/larger-than-memory',
   'client/shared-reads',
   // The election timeout is half a second, and the test expects no election.
-  'server/raft-thread',
+  'cluster/raft-thread/raft-thread',
 ];
 
 /** The tests that CI may skip: the file, and the reason that the test gives. Any other skip fails the run. */

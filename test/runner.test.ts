@@ -74,11 +74,7 @@ t.test('an interrupt ends the files that run', async (t) => {
 });
 
 t.test('each entry of the plan names a file', async (t) => {
-  const files = readdirSync(import.meta.dirname, { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .flatMap(({ name }) =>
-      readdirSync(join(import.meta.dirname, name)).map((file) => `test/${name}/${file}`),
-    );
+  const files = readdirSync(import.meta.dirname, { recursive: true }).map((path) => `test/${path}`);
   const unused = plannedPaths.filter((entry) => !files.some((file) => names(entry, file)));
   t.strictSame(unused, []);
 });

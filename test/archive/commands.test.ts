@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
-import { dumpHash } from '../cluster/dump-hash.ts';
+import { dumpHash } from '../multi-server/dump-hash.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';

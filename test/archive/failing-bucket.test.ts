@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { ArchiveStatus } from '../../src/operations/observe/status.ts';
-import { Load } from '../cluster/load.ts';
-import { type Node, TestCluster } from '../cluster/test-cluster.ts';
+import { Load } from '../multi-server/load.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { missingAt } from './missing.ts';
 import { S3Server, versitygw } from './s3-server.ts';

@@ -1,7 +1,7 @@
 import type { Test } from 'tap';
 import type { ArchivePlace } from '../../src/archive/place.ts';
-import type { Load } from '../cluster/load.ts';
-import type { Node, TestCluster } from '../cluster/test-cluster.ts';
+import type { Load } from '../multi-server/load.ts';
+import type { Node, TestCluster } from '../support/test-cluster.ts';
 import { restoredFiles, sqlite3 } from './restored.ts';
 
 /** Restores a moment that a server calls complete. Returns the acknowledged rows that are missing. */

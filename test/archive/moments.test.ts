@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { dumpHash } from '../cluster/dump-hash.ts';
+import { dumpHash } from '../multi-server/dump-hash.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';

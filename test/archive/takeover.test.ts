@@ -1,10 +1,10 @@
 import t from 'tap';
 import type { Status } from '../../src/operations/observe/status.ts';
-import { dumpHash } from '../cluster/dump-hash.ts';
-import { Load } from '../cluster/load.ts';
-import { type Node, TestCluster } from '../cluster/test-cluster.ts';
+import { dumpHash } from '../multi-server/dump-hash.ts';
+import { Load } from '../multi-server/load.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { missingAt } from './missing.ts';
 import { directoryPlace, hashOfFile, restoredFiles } from './restored.ts';

@@ -1,9 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { ask } from '../support/web-client.ts';
 

@@ -6,10 +6,10 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { listDatabases } from '../../src/admin/database-list.ts';
 import { connectTo } from '../../src/native/endpoints.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { builtDqlited as dqlited } from '../support/built-program.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);

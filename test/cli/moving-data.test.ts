@@ -4,13 +4,13 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } fr
 import { join } from 'node:path';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { type Fault, FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
 import { numberSetting } from '../support/settings.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
 // Import, dump, copy, rename and restore, each with a fault that the seed chooses. Native SQLite judges: exit code 0 means the new

@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events';
 import t, { type Test } from 'tap';
 import { ClientError, connect, type Database } from '../../packages/client/src/index.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { type Mishap, ScriptedServer } from './scripted-server.ts';
 
 /** Starts a scripted server, and connects a client to it. */

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { numberSetting } from '../support/settings.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { opener, promises } from './promises.ts';
 

@@ -1,8 +1,8 @@
 // Types the commands of the pages as a new user would. test/packaging/new-user.test.ts does so for docs/install.md, and
 // test/mixed/migration.test.ts follows the whole of docs/migration.md under load, on loopback.
 import t from 'tap';
-import { namespacesMissing } from '../cluster/namespaces.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
+import { namespacesMissing } from '../multi-server/namespaces.ts';
 import { allReady, Host } from './host.ts';
 import { blocksOf, root } from './page.ts';
 

@@ -6,8 +6,8 @@ import { checkpointBlockBytes, rootBlocks } from '../../src/storage/checkpoint/f
 import { loadGeneration } from '../../src/storage/checkpoint/load-generation.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 
 t.setTimeout(120_000);

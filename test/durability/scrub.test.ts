@@ -8,8 +8,8 @@ import { parseFileName } from '../../src/storage/directory/file-names.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 

@@ -2,9 +2,9 @@ import { spawn } from 'node:child_process';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { nodePackages } from './tools.ts';
 
 // The first run installs the packages.

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import t from 'tap';
-import { allWell } from '../cluster/acknowledgements.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
+import { allWell } from '../multi-server/acknowledgements.ts';
 import { LibsqlStream } from '../support/libsql.ts';
 import { ciOnly } from '../support/settings.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { nodePackages, prismaPackages, type Tool } from './tools.ts';
 import { Workload } from './workload.ts';
 

@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { allWell } from '../cluster/acknowledgements.ts';
+import { allWell } from '../multi-server/acknowledgements.ts';
 import type { TestCertificate } from '../support/certificates.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { TlsDialer } from '../../src/security/tls/tls-dialer.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { TokenSigner } from '../support/tokens.ts';
 
 /** Three servers as they would stand on the internet: with TLS, tokens, and HTTPS on `ports` with the certificate `web`. */

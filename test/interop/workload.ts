@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { Acknowledgements } from '../cluster/acknowledgements.ts';
+import { Acknowledgements } from '../multi-server/acknowledgements.ts';
 import { outside } from '../support/outside.ts';
 
 /** A running program that prints what it has seen, and then the outcome of each write: see http/workload.mjs. */

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Test } from 'tap';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import type { Fault } from './program.ts';
 

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { TestCluster } from '../cluster/test-cluster.ts';
 import { dqlited } from '../support/command-line.ts';
 import { packageModule } from '../support/embedded.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';
+import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { ask } from '../support/web-client.ts';
 

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
-import { allWell } from '../cluster/acknowledgements.ts';
-import { Listed } from '../cluster/listed.ts';
-import { Load } from '../cluster/load.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
+import { allWell } from '../multi-server/acknowledgements.ts';
+import { Listed } from '../multi-server/listed.ts';
+import { Load } from '../multi-server/load.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort, startServer } from '../support/server-process.ts';
 import { until } from '../support/until.ts';

@@ -1,7 +1,7 @@
 import t from 'tap';
-import { type Node, TestCluster } from '../cluster/test-cluster.ts';
 import { numberSetting } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { violationsOf } from './check.ts';
 import { Clients } from './clients.ts';
 import { kinds } from './kinds.ts';

@@ -7,7 +7,7 @@ import { pageHashBytes, type SnapshotMessage } from '../../src/protocol/snapshot
 import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';
 import { checkpointBlockBytes } from '../../src/storage/checkpoint/format.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
-import { type Disturbance, exchange } from '../server/snapshot-exchange.ts';
+import { type Disturbance, exchange } from '../cluster/catch-up/snapshot-exchange.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, Server } from './quick-server.ts';
 import { metaAt } from './store-support.ts';

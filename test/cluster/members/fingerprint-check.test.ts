@@ -1,0 +1,44 @@
+import t from 'tap';
+import type { ServerId } from '../../../src/base/ids.ts';
+import type { Logger } from '../../../src/base/logger.ts';
+import { FingerprintCheck } from '../../../src/cluster/members/fingerprint-check.ts';
+import type { Report } from '../../../src/protocol/report.ts';
+import { VirtualClock } from '../../sim/virtual-clock.ts';
+
+/** Compares the sum `a` with those of the other members. `-`: a member does not answer. @returns what was logged, and done */
+async function compared(...others: readonly string[]): Promise<string[]> {
+  const clock = new VirtualClock();
+  const found: string[] = [];
+  const check = new FingerprintCheck({
+    self: 1n,
+    members: () =>
+      ['a', ...others].map((sum, at) => ({
+        id: BigInt(at + 1) as ServerId,
+        address: sum,
+        role: 'voter',
+      })),
+    report: async (sum) => {
+      if (sum === '-') throw new Error('no answer');
+      return { member: { fingerprint: { index: 256, sum } } } as Report;
+    },
+    onWrong: (most) => found.push(`not as ${most}`),
+    clock,
+    logger: { error: (_: object, text: string) => found.push(text) } as unknown as Logger,
+  });
+  check.compare({ index: 256, sum: 'a' });
+  do await new Promise((resolve) => setImmediate(resolve));
+  while (clock.runNext(200_000));
+  return found;
+}
+
+const differ = 'the databases of these servers differ';
+
+t.test('a server is wrong when most others agree on something else', async (t) => {
+  t.same(await compared('a', 'a'), []);
+  t.same(await compared('b', 'b'), [differ, 'not as b,b']);
+  t.same(await compared('a', 'b'), [differ], 'another one is wrong');
+  t.same(await compared('b', '-'), [differ], 'nobody knows who is right');
+  t.same(await compared('b', 'c'), [differ], 'all differ');
+  t.same(await compared('b'), [differ]);
+  t.same(await compared('-', 'a'), []);
+});

@@ -1,0 +1,54 @@
+import t from 'tap';
+import { MainThreadWatch } from '../../../src/cluster/raft-thread/main-thread-watch.ts';
+import { VirtualClock } from '../../sim/virtual-clock.ts';
+
+/** A watch with a limit of a second, over a main thread that the test plays. */
+function watched(answers: boolean, per100Ms: number, sleeps = false, leadsFromMs = 0) {
+  const clock = new VirtualClock();
+  const seen = { hangs: 0, asked: 0 };
+  const watch = new MainThreadWatch({
+    clock,
+    limitMs: 1000,
+    leads: () => clock.now() >= leadsFromMs,
+    ask: (answered) => {
+      seen.asked++;
+      if (answers) answered();
+    },
+    activity: () => ({ processorMs: (clock.now() / 100) * per100Ms, sleeps }),
+    hangs: () => seen.hangs++,
+  });
+  const until = (ms: number) => {
+    while (clock.runNext(ms));
+    return seen;
+  };
+  return { watch, until };
+}
+
+t.test('a main thread that answers does not hang', (t) => {
+  const { until, watch } = watched(true, 100);
+  t.equal(until(60_000).hangs, 0);
+  t.ok(until(60_000).asked > 100);
+  watch.close();
+  t.end();
+});
+
+t.test('it is asked when its server begins to lead', (t) => {
+  t.equal(watched(true, 0, true, 5000).until(60_000).hangs, 0);
+  t.equal(watched(false, 100, false, 5000).until(6000).hangs, 0);
+  t.equal(watched(false, 100, false, 5000).until(6300).hangs, 1);
+  t.end();
+});
+
+t.test('one that runs or sleeps without an answer hangs', (t) => {
+  t.equal(watched(false, 100).until(1000).hangs, 0);
+  t.equal(watched(false, 100).until(1300).hangs, 1);
+  t.equal(watched(false, 0, true).until(4000).hangs, 0, 'it may wait for another thread');
+  t.equal(watched(false, 0, true).until(6000).hangs, 1);
+  t.end();
+});
+
+t.test('one that gets no processor time does not', (t) => {
+  t.equal(watched(false, 0).until(60_000).hangs, 0);
+  t.equal(watched(false, 1).until(60_000).hangs, 0);
+  t.end();
+});

@@ -1,0 +1,115 @@
+import { isDeepStrictEqual } from 'node:util';
+import t from 'tap';
+import { seededRandom } from '../../../src/base/random.ts';
+import { statementsOf } from '../../../src/base/sql-statements.ts';
+import { parseJson } from '../../../src/frontends/http/body/json.ts';
+import {
+  JsonMistake,
+  JsonParser,
+  NumberLiteral,
+} from '../../../src/frontends/http/body/json-parser.ts';
+import { placeOf } from '../../../src/frontends/http/body/place.ts';
+import { Script } from '../../../src/frontends/http/body/script.ts';
+import { blobValue } from '../../../src/frontends/http/body/values.ts';
+import { inSlices } from '../../../src/runtime/slices/time-slice.ts';
+import { mutated } from '../../support/mutations.ts';
+import { numberSetting } from '../../support/settings.ts';
+
+const seed = numberSetting('SEED', 1);
+const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 30_000 });
+const memory = { take: () => {} };
+const parsed = (bytes) => inSlices(new JsonParser(bytes, () => {}).parse());
+
+/** A value as `JSON.parse` would give it. */
+function rounded(value) {
+  if (value instanceof NumberLiteral) return Number(value.text);
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(rounded);
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, rounded(inner)]));
+}
+
+const outcomeOf = (read) =>
+  Promise.resolve()
+    .then(read)
+    .catch((error) => error);
+
+t.test('the parser of JSON accepts and refuses what JSON.parse does', async (t) => {
+  const random = seededRandom(seed);
+  const samples = [
+    '{"a": [1, -2.5e3, 5.0, true, null, {}], "__proto__": {"b": "x\\n\\u00fc\\ud83d\\ude00ü"}, "": []}',
+    '[9007199254740993, 0.1, -0, 1E2, 0.99999999999999999999, 123456789012345.001, "\\\\", [[]]]',
+    '{"usual": [1, 0.5, 123456789012.01, -7.25, "a"]}',
+  ];
+  const wrong = [];
+  let accepted = 0;
+  for (let round = 0; round < rounds; round++) {
+    const bytes = Buffer.from(String(mutated(random, samples[round % samples.length])));
+    const expected = await outcomeOf(() => JSON.parse(String(bytes)));
+    const own = await outcomeOf(() => parsed(bytes));
+    const quick = await outcomeOf(() => parseJson(bytes, memory));
+    if (!(expected instanceof Error)) accepted++;
+    const isRight =
+      expected instanceof Error
+        ? own instanceof JsonMistake && quick?.status === 400
+        : isDeepStrictEqual(rounded(own), expected) && isDeepStrictEqual(quick, own);
+    if (!isRight) wrong.push(String(bytes));
+  }
+  t.strictSame(wrong.slice(0, 5), [], `SEED=${seed}`);
+  t.ok(accepted > rounds / 20 && accepted < rounds / 2, `${accepted} are JSON`);
+});
+
+t.test('long strings, scripts and blobs are read right wherever their pieces end', async (t) => {
+  const text = 'ü😀"\\\n\u0001日a'.repeat(3000);
+  const escaped = JSON.stringify(text).replaceAll('😀', '\\ud83d\\ude00');
+  const sql = "INSERT INTO t VALUES ('ü;😀'); -- a;\nSELECT 1 /* ; */;\n".repeat(1000);
+  for (let shift = 0; shift < 40; shift++) {
+    const padding = 'x'.repeat(shift);
+    for (const json of [JSON.stringify(text), escaped]) {
+      t.ok((await parsed(Buffer.from(`"${padding}${json.slice(1)}`))) === padding + text);
+    }
+    const script = await inSlices(Script.split(Buffer.from(padding + sql), 1000, memory));
+    const found = Array.from({ length: script.count }, (_, i) => script.sqlOf(i));
+    t.ok(isDeepStrictEqual(found, statementsOf(padding + sql)));
+    const place = await inSlices(placeOf(script.bytes, script.startOf(script.count - 1)));
+    t.strictSame(place, { position: shift + sql.lastIndexOf('SELECT'), line: 2000, column: 1 });
+    const blob = Buffer.from(text.repeat(3) + padding);
+    const lines = blob.toString('base64').replace(/.{76}/g, '$&\r\n');
+    for (const base64 of [blob.toString('base64'), blob.toString('base64url'), lines]) {
+      t.ok(blob.equals((await inSlices(blobValue(base64))).value));
+    }
+  }
+});
+
+t.test('a blob is what atob reads, or is refused as atob refuses it', async (t) => {
+  const random = seededRandom(seed);
+  const wrong = [];
+  for (let round = 0; round < rounds; round++) {
+    const text = String(mutated(random, ['AP8=', 'AAEC/w==', 'QUJD'][round % 3])).replace(
+      /[-_\ufeff\v]/g,
+      '',
+    );
+    const expected = await outcomeOf(() => Buffer.from(atob(text), 'latin1'));
+    const own = await outcomeOf(() => inSlices(blobValue(text)));
+    if (expected instanceof Error ? own.status !== 400 : !own.value?.equals(expected))
+      wrong.push(text);
+  }
+  t.strictSame(wrong.slice(0, 5), [], `SEED=${seed}`);
+});
+
+t.test('other work runs while a long body is read', async (t) => {
+  const works = {
+    JSON: () => parseJson(Buffer.from(`[${'{"a":[1,"b"]},'.repeat(300_000)}0]`), memory),
+    script: () =>
+      inSlices(Script.split(Buffer.from('SELECT 1, 2, 3;'.repeat(500_000)), 1000, memory)),
+  };
+  for (const [name, work] of Object.entries(works)) {
+    let turns = 0;
+    let counter = setImmediate(function count() {
+      turns++;
+      counter = setImmediate(count);
+    });
+    await work();
+    clearImmediate(counter);
+    t.ok(turns >= 3, `${name}: ${turns} turns of the event loop`);
+  }
+});

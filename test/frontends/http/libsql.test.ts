@@ -1,0 +1,205 @@
+import t from 'tap';
+import { daemonFor } from '../../support/daemon.ts';
+import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
+
+const daemon = await daemonFor(t);
+const base = `http://${daemon.address}`;
+const stream = (database = 'app') => new LibsqlStream(`${base}/${database}`);
+
+t.test('a statement is answered with columns, exact values and counts', async (t) => {
+  const app = stream();
+  await app.execute('CREATE TABLE t (id INTEGER PRIMARY KEY, done BOOLEAN, at DATETIME, x)');
+  t.match(await app.execute("INSERT INTO t VALUES (9, NULL, 1700000000123, x'00ff80')"), {
+    affected_row_count: 1,
+    last_insert_rowid: '9',
+  });
+  t.strictSame(await app.execute('SELECT *, 1e999 AS inf, ? AS nul FROM t', 'a\0b'), {
+    cols: [
+      { name: 'id', decltype: 'INTEGER' },
+      { name: 'done', decltype: 'BOOLEAN' },
+      { name: 'at', decltype: 'DATETIME' },
+      { name: 'x', decltype: null },
+      { name: 'inf', decltype: null },
+      { name: 'nul', decltype: null },
+    ],
+    rows: [
+      [
+        { type: 'integer', value: '9' },
+        { type: 'null' },
+        { type: 'integer', value: '1700000000123' },
+        { type: 'blob', base64: 'AP+A' },
+        { type: 'float', value: Number.POSITIVE_INFINITY },
+        { type: 'text', value: 'a\0b' },
+      ],
+    ],
+    affected_row_count: 0,
+    last_insert_rowid: null,
+  });
+});
+
+t.test('errors have the codes that clients of libSQL know', async (t) => {
+  const app = stream('errors');
+  await app.execute('CREATE TABLE u (a UNIQUE)');
+  await app.execute('INSERT INTO u VALUES (1)');
+  const unique = {
+    message: 'UNIQUE constraint failed: u.a',
+    code: 'SQLITE_CONSTRAINT',
+    extended_code: 'SQLITE_CONSTRAINT_UNIQUE',
+  };
+  t.strictSame(await app.execute('INSERT INTO u VALUES (1)'), unique);
+  t.match(await app.execute('SELEKT'), { code: 'SQLITE_ERROR', message: /syntax error/ });
+  t.match(await app.execute('SELECT ?'), { code: 'ARGS_INVALID' });
+  t.match(await app.execute('SELECT 1', 2), { code: 'ARGS_INVALID' });
+  t.match(await app.execute('SELECT 1; SELECT 2'), { code: 'SQL_MANY_STATEMENTS' });
+  t.match(await app.execute('-- nothing'), { code: 'SQL_NO_STATEMENT' });
+  const named = { name: 'a', value: { type: 'null' } };
+  const stmt = { sql: 'SELECT :a, :b', named_args: [named] };
+  t.match(await app.send({ type: 'execute', stmt }), [{ code: 'ARGS_INVALID', message: /:b/ }]);
+
+  const extended = await daemonFor(t, ['--extended-error-codes']);
+  const other = new LibsqlStream(`http://${extended.address}/app`);
+  await other.execute('CREATE TABLE u (a UNIQUE)');
+  await other.execute('INSERT INTO u VALUES (1)');
+  t.match(await other.execute('INSERT INTO u VALUES (1)'), { code: 'SQLITE_CONSTRAINT_UNIQUE' });
+});
+
+t.test('a baton keeps a transaction from one request to the next', async (t) => {
+  const [writer, reader] = [stream('batons'), stream('batons')];
+  await writer.execute('CREATE TABLE t (a)');
+  t.match(await writer.send(execute('BEGIN'), execute('INSERT INTO t VALUES (1)')), [{}, {}]);
+  const { baton } = writer;
+  t.match(await reader.execute('SELECT count(*) FROM t'), { rows: [[{ value: '0' }]] });
+  t.match(await writer.execute('SELECT count(*) FROM t'), { rows: [[{ value: '1' }]] });
+  t.not(writer.baton, baton, 'each answer has another baton');
+  const { status, body } = await post(`${writer.url}/v3/pipeline`, { baton, requests: [] });
+  t.match({ status, body }, { status: 400, body: /STREAM_EXPIRED/ });
+  const stolen = { baton: writer.baton, requests: [] };
+  t.match(await post(`${base}/other/v3/pipeline`, stolen), { status: 400 }, 'another database');
+  await writer.send({ type: 'close' });
+  t.equal(writer.baton, null);
+  t.match(await reader.execute('SELECT count(*) FROM t'), { rows: [[{ value: '0' }]] });
+});
+
+t.test('the steps of a batch run when their conditions hold', async (t) => {
+  const app = stream('batch');
+  await app.execute('CREATE TABLE t (a UNIQUE)');
+  const ok = { type: 'ok', step: 1 };
+  const steps = [
+    { stmt: statement('BEGIN') },
+    { stmt: statement('INSERT INTO t VALUES (1), (1)') },
+    { stmt: statement('COMMIT'), condition: ok },
+    {
+      stmt: statement('ROLLBACK'),
+      condition: {
+        type: 'and',
+        conds: [
+          { type: 'not', cond: { type: 'is_autocommit' } },
+          { type: 'error', step: 1 },
+        ],
+      },
+    },
+    {
+      stmt: statement('SELECT 5'),
+      condition: { type: 'or', conds: [ok, { type: 'is_autocommit' }] },
+    },
+  ];
+  const [{ result }] = await app.send({ type: 'batch', batch: { steps } });
+  t.match(result.step_results, [{}, null, null, {}, { rows: [[{ value: '5' }]] }]);
+  t.match(result.step_errors, [null, { code: 'SQLITE_CONSTRAINT' }, null, null, null]);
+
+  const cursor = await post(`${app.url}/v3/cursor`, { baton: null, batch: { steps } });
+  const [head, ...entries] = cursor.body
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  t.match(head, { baton: /.{20}/, base_url: null });
+  t.match(entries, [
+    { type: 'step_begin', step: 0 },
+    { type: 'step_end' },
+    { type: 'step_error', step: 1, error: { code: 'SQLITE_CONSTRAINT' } },
+    { type: 'step_begin', step: 3 },
+    { type: 'step_end' },
+    { type: 'step_begin', step: 4, cols: [{ name: '5' }] },
+    { type: 'row', row: [{ type: 'integer', value: '5' }] },
+    { type: 'step_end', affected_row_count: 0 },
+  ]);
+});
+
+t.test('scripts, stored texts and descriptions', async (t) => {
+  const app = stream('scripts');
+  const sql = `CREATE TABLE t (a INT); -- a comment; with a semicolon
+    CREATE TRIGGER r AFTER INSERT ON t BEGIN UPDATE t SET a = a + 1; SELECT 1; END;
+    INSERT INTO t VALUES (1); SELECT * FROM t;`;
+  t.match(await app.send({ type: 'sequence', sql }), [{ type: 'sequence' }]);
+  const store = {
+    type: 'store_sql',
+    sql_id: 7,
+    sql: 'SELECT a AS b FROM t WHERE a > ?1 OR a = $x',
+  };
+  const read = {
+    type: 'execute',
+    stmt: {
+      sql_id: 7,
+      args: [{ type: 'integer', value: '0' }],
+      named_args: [{ name: '$x', value: { type: 'null' } }],
+    },
+  };
+  t.match(
+    await app.send(store, read, { type: 'describe', sql_id: 7 }, { type: 'get_autocommit' }),
+    [
+      { type: 'store_sql' },
+      { result: { rows: [[{ value: '2' }]] } },
+      {
+        result: {
+          params: [{ name: '?1' }, { name: '$x' }],
+          cols: [{ name: 'b', decltype: 'INT' }],
+          is_explain: false,
+          is_readonly: true,
+        },
+      },
+      { is_autocommit: true },
+    ],
+  );
+  t.match(await app.send({ type: 'close_sql', sql_id: 7 }, read), [{}, { code: 'MALFORMED' }]);
+});
+
+t.test('settings and transactions of one stream are not seen by the next', async (t) => {
+  const first = stream('clean');
+  await first.send(execute('CREATE TEMP TABLE mine (a)'), execute('PRAGMA foreign_keys = OFF'), {
+    type: 'close',
+  });
+  await first.send(execute('BEGIN'), { type: 'close' });
+  const second = stream('clean');
+  t.match(await second.execute('SELECT * FROM mine'), { message: 'no such table: mine' });
+  t.match(await second.send({ type: 'get_autocommit' }), [{ is_autocommit: true }]);
+});
+
+t.test('a request that is too large, and an answer that would be', async (t) => {
+  const small = await daemonFor(t, ['--max-message-size', '65536']);
+  const url = `http://${small.address}/app`;
+  const long = await post(`${url}/v2/pipeline`, {
+    requests: [execute('SELECT ?', 'x'.repeat(70_000))],
+  });
+  t.match(long, { status: 413, body: /--max-message-size/ });
+  const app = new LibsqlStream(url);
+  t.match(await app.execute('SELECT hex(zeroblob(40000))'), { code: 'RESPONSE_TOO_LARGE' });
+  t.match(await app.execute('SELECT 1'), { rows: [[{ value: '1' }]] });
+});
+
+t.test('a URL without a name means the database `default`, and the log says so', async (t) => {
+  const nameless = new LibsqlStream(base);
+  await nameless.execute('CREATE TABLE t (a)');
+  t.match(await stream('default').execute('SELECT * FROM t'), { rows: [] });
+  t.match(daemon.log(), 'names no database: its URL must end with a slash');
+});
+
+t.test('malformed requests are refused', async (t) => {
+  const url = `${base}/app/v2/pipeline`;
+  for (const body of ['', '[]', '{"requests":5}', '{']) {
+    t.equal((await fetch(url, { method: 'POST', body })).status, 400, body);
+  }
+  t.match(await stream().send({ type: 'execute', stmt: {} }, { type: 'nothing' }), [
+    { code: 'MALFORMED' },
+    { code: 'MALFORMED' },
+  ]);
+});

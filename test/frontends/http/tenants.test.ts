@@ -1,0 +1,127 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
+import { sqlite } from '../../support/native-sqlite.ts';
+import { ask, HranaSocket } from '../../support/web-client.ts';
+
+t.setTimeout(300_000);
+
+const server = await daemonFor(t, ['--database-by-host', '--http-host', 'db.example.com']);
+const base = `http://${server.address}`;
+const namesOfDatabases = async () =>
+  JSON.parse((await ask(`${base}/api/databases`)).body)
+    .map(({ name }) => name)
+    .sort();
+
+t.test('the path names the database, else the header, else the host', async (t) => {
+  const latin1 = (text: string) => Buffer.from(text).toString('latin1');
+  const cases: [string, string, Record<string, string>][] = [
+    ['path', '/path', { 'x-namespace': 'no', host: 'no.db.example.com' }],
+    ['one', '', { 'x-namespace': 'one', host: 'no.db.example.com' }],
+    ['One', '', { 'x-namespace': 'One' }],
+    ['é', '', { 'x-namespace': latin1('é') }],
+    ['bin', '', { 'x-namespace-bin': 'Ymlu' }],
+    ['two', '', { host: 'TWO.db.example.com:8080' }],
+    ['default', '', {}],
+  ];
+  for (const [name, path, headers] of cases) {
+    const body = {
+      requests: [execute(`CREATE TABLE t AS SELECT '${name}' AS v`), { type: 'close' }],
+    };
+    await ask(`${base}${path}/v3/pipeline`, { headers, body: Buffer.from(JSON.stringify(body)) });
+    const client = await HranaSocket.open(`ws://${server.address}${path}`, { headers });
+    await Promise.all([client.hello(), client.request({ type: 'open_stream', stream_id: 1 })]);
+    t.equal(await client.value('SELECT v FROM t'), name);
+    client.socket.close();
+  }
+  t.strictSame(await namesOfDatabases(), cases.map(([name]) => name).sort());
+  for (const name of ['', '\xff', ['one', 'two']]) {
+    t.match(await ask(`${base}/dump`, { headers: { 'x-namespace': name } }), { status: 400 });
+  }
+  t.match(await ask(`${base}/one%00x`, { body: 'SELECT v FROM t' }), { status: 400 });
+});
+
+t.test('databases with the names of the new routes keep their URLs', async (t) => {
+  for (const name of ['v1', 'dump', 'health', 'version']) {
+    t.match(await ask(`${base}/${name}`, { body: `CREATE TABLE t AS SELECT '${name}' AS v` }), {
+      status: 200,
+    });
+    t.match(await new LibsqlStream(`${base}/${name}`).execute('SELECT v FROM t'), {
+      rows: [[{ value: name }]],
+    });
+    t.match(await ask(`${base}/${name}/v2`), { status: 200 });
+  }
+  t.match(await ask(`${base}/health`), { status: 200 });
+  t.match(await ask(`${base}/version`), { status: 200, body: /^dqlited \d/ });
+});
+
+t.test("version 1, and libSQL's rules for arguments", async (t) => {
+  const run = (stmt: object) => ask(`${base}/one/v1/execute`, { body: { stmt } });
+  t.match(JSON.parse((await run(statement('SELECT v FROM t'))).body), {
+    result: { rows: [[{ value: 'one' }]] },
+  });
+  t.match(await run(statement('SELEKT')), { status: 400, body: /"SQLITE_ERROR"/ });
+  const steps = ['BEGIN', 'DELETE FROM t', 'SELEKT'].map((text) => ({ stmt: statement(text) }));
+  const { result } = JSON.parse(
+    (await ask(`${base}/one/v1/batch`, { body: { batch: { steps } } })).body,
+  );
+  t.match(result, {
+    step_results: [{}, { affected_row_count: 1 }, null],
+    step_errors: [null, null, {}],
+  });
+  t.match(
+    await run(statement('UPDATE t SET v = v')),
+    { body: /"affected_row_count":1/ },
+    'the stream was closed',
+  );
+  const named = (...names: string[]) => names.map((name) => ({ name, value: { type: 'null' } }));
+  t.match(await run({ sql: 'SELECT :a, @b', named_args: named('a', '@b') }), { status: 200 });
+  t.match(await run({ sql: 'SELECT :a', named_args: named('a', 'b') }), {
+    status: 400,
+    body: /ARGS_INVALID.*no parameter b/,
+  });
+  t.match(await run({ ...statement('SELECT :a', 1, 2), named_args: named('a') }), {
+    body: /ARGS_INVALID/,
+  });
+  t.match(await run({ sql: 'EXPLAIN QUERY PLAN SELECT * FROM t WHERE v = ? OR v = :v' }), {
+    status: 200,
+    body: /SCAN t/,
+  });
+});
+
+t.test('native SQLite reads a dump', async (t) => {
+  const script = `CREATE TABLE d (id INTEGER PRIMARY KEY AUTOINCREMENT, v); CREATE INDEX i ON d (v);
+    INSERT INTO d (v) VALUES ('it''s é'), (x'00ff'), (0.1), (NULL), (9007199254740993);
+    WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000) INSERT INTO d (v) SELECT printf('%.100c', i) FROM n;`;
+  await ask(`${base}/dumped`, { body: script });
+  const file = join(await temporaryDirectory(t), 'dump.sql');
+  writeFileSync(file, (await ask(`${base}/dumped/dump`)).body);
+  t.ok(sqlite(':memory:', `.read ${file}`, '.dump') === sqlite(':memory:', script, '.dump'));
+});
+
+t.test('an administrator creates, copies and drops databases', async (t) => {
+  const change = async (method: string, path: string, body?: object) =>
+    (await ask(`${base}/v1/namespaces/${path}`, { method, body })).status;
+  t.strictSame(
+    [
+      await change('POST', 'made/create', {}),
+      await change('POST', 'made/create'),
+      await change('POST', 'one/create'),
+    ],
+    [200, 400, 400],
+  );
+  t.equal(await change('POST', 'optioned/create', { jwt_key: 'x' }), 400);
+  await ask(`${base}/dumped`, { body: 'INSERT INTO d (v) VALUES (zeroblob(12000000))' });
+  const forks = ['dumped/fork/copy', 'one/fork/copy', 'none/fork/other'];
+  const got = [];
+  for (const path of forks) got.push(await change('POST', path));
+  t.strictSame(got, [200, 400, 404]);
+  t.match(await ask(`${base}/copy`, { body: 'SELECT count(*) FROM d' }), { body: /5006/ });
+  t.strictSame([await change('DELETE', 'copy'), await change('DELETE', 'copy')], [200, 404]);
+  t.match(await ask(`${base}/copy`, { body: 'SELECT count(*) FROM d' }), { body: /no such table/ });
+  t.strictSame([await change('DELETE', 'optioned'), await change('DELETE', 'made')], [404, 200]);
+  t.match(server.log(), /"audit":"database changed".*"kind":"drop"/);
+  t.strictSame(errorLines(server), []);
+});

@@ -1,0 +1,48 @@
+import t from 'tap';
+import { connect } from '../../packages/client/src/database.ts';
+import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
+import { dumpHash } from './dump-hash.ts';
+
+t.setTimeout(120_000);
+
+const databaseMb = 4;
+
+t.test('a server that was away gets the pages that it lacks, not the database', async (t) => {
+  // So the leader soon has no entries for a server that is away.
+  const few = ['--snapshot-threshold', '32', '--snapshot-trailing', '32'];
+  const cluster = await TestCluster.of(t, 3, few);
+  const database = await connect({ servers: cluster.addresses, database: 'app' });
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, data)');
+  const insert = 'INSERT INTO t (data) VALUES (randomblob(200000))';
+  for (let i = 0; i < 5 * databaseMb; i++) await database.exec(insert);
+  const update = 'UPDATE t SET data = randomblob(200000) WHERE id = 1';
+  // Until every server has a snapshot with all rows.
+  for (let i = 0; i < 40; i++) await database.exec(update);
+  await cluster.untilApplied();
+
+  const leader = await cluster.leader();
+  const away = cluster.nodes.find((node) => node !== leader) ?? leader;
+  await away.process.stop();
+  for (let i = 0; i < 80; i++) await database.exec(update);
+  await cluster.start(away);
+  await until(
+    async () =>
+      (await cluster.status(away)).appliedIndex >= (await cluster.status(leader)).appliedIndex,
+    () => 'the server that was away has everything',
+  );
+  t.equal(await dumpHash(away.address), await dumpHash(leader.address));
+
+  const sent = leader.process
+    .log()
+    .split('\n')
+    .filter((line) => line.includes('sent the pages that the peer lacked'))
+    .map((line) => JSON.parse(line) as { sizeBytes: number; sentBytes: number });
+  const last = sent.at(-1);
+  t.ok(last !== undefined && last.sizeBytes > databaseMb * 1e6, 'the leader has no log for it');
+  t.ok(
+    (last?.sentBytes ?? 1e9) < databaseMb * 2e5,
+    `${last?.sentBytes} of ${last?.sizeBytes} bytes`,
+  );
+});

@@ -1,0 +1,241 @@
+import { join } from 'node:path';
+import { chromium } from 'playwright-core';
+import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
+import { browserProgram } from '../interop/tools.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
+import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
+import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
+
+t.setTimeout(900_000);
+
+const odd = `a/b?c#d "e" <img src=x> %20`;
+const quoted = `"${odd.replaceAll('"', '""')}"`;
+
+t.test(
+  'tables and databases in the console',
+  { skip: browserProgram().missing ?? false },
+  async (t) => {
+    const cluster = await TestCluster.of(t, 3);
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find((node) => node !== leader);
+    const database = await connect({ servers: cluster.addresses, database: 'shop' });
+    t.teardown(() => database.close());
+    await database.exec(`
+    CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT NOT NULL DEFAULT 'none', n, twice AS (n * 2));
+    INSERT INTO orders SELECT value, 'item ' || value, nullif(value % 7, 0) FROM generate_series(1, 120);
+    CREATE VIEW few AS SELECT item FROM orders WHERE id < 3;
+    CREATE TABLE ${quoted} (k, ${quoted} COLLATE NOCASE, v, w, PRIMARY KEY (${quoted}, k)) WITHOUT ROWID;
+    INSERT INTO ${quoted} VALUES
+      (9007199254740993, CAST(x'ff00' AS TEXT), 1.0, 'a' || char(13, 10) || 'b'),
+      (9007199254740992, CAST(x'ff00' AS TEXT), 'NULL', zeroblob(300000)),
+      (0.1, x'00', NULL, -9e999)`);
+    const inSql = (sql) => database.query(sql).value();
+
+    const browser = await chromium.launch({
+      executablePath: '/usr/bin/chromium',
+      args: ['--no-sandbox'],
+    });
+    t.teardown(() => browser.close());
+    const context = await browser.newContext({
+      permissions: ['clipboard-read', 'clipboard-write'],
+    });
+    const page = await context.newPage();
+    page.setDefaultTimeout(90_000);
+    page.on('pageerror', (error) => t.fail(error.message));
+    const goTo = (...parts) =>
+      page.goto(`http://${follower.address}/#/${parts.map(encodeURIComponent).join('/')}`);
+    const click = (name) => page.getByRole('button', { name, exact: true }).click();
+    const field = (name) => page.getByRole('dialog').getByLabel(name, { exact: true });
+    const finish = async (action) => {
+      await page.getByRole('dialog').getByRole('button', { name: action, exact: true }).click();
+      await page.locator('dialog').first().waitFor({ state: 'detached' });
+    };
+
+    /** Waits until the grid begins with these rows. */
+    async function shows(...expected) {
+      let rows = [];
+      await until(
+        async () => {
+          rows = await page.$$eval('.grid tbody tr', (all) =>
+            all.map((row) =>
+              [...row.querySelectorAll('.value')].map((one) => one.textContent).join('|'),
+            ),
+          );
+          return expected.every((row, at) => row === rows[at]);
+        },
+        () => `the grid begins with ${expected}, and not with ${rows.slice(0, 4)}`,
+      );
+    }
+
+    await t.test('pages, sorting and filters, which a reload keeps', async () => {
+      await goTo('databases', 'shop');
+      await page.getByRole('link', { name: 'orders' }).click();
+      await page.getByText('1–50 of 120').waitFor();
+      await page
+        .getByRole('complementary', { name: 'Schema' })
+        .getByText("default 'none'")
+        .first()
+        .waitFor();
+      await click('Next');
+      await shows('51|item 51|2|4');
+      await page.getByTitle('n', { exact: true }).click();
+      await shows('7|item 7|NULL|NULL');
+      await page.getByTitle('n', { exact: true }).click();
+      await shows('118|item 118|6|12');
+      await click('Add filter');
+      await page.getByLabel('Column', { exact: true }).selectOption('n');
+      await page.getByLabel('Condition').selectOption('≤');
+      await page.getByLabel('Value').fill('2');
+      await page.getByLabel('Search all columns').fill('ITEM 11');
+      await shows('114|item 114|2|4', '113|item 113|1|2');
+      await page.reload();
+      await page.getByText('1–2 of 2').waitFor();
+    });
+
+    await t.test('the grid follows rows and columns', async () => {
+      await goTo('databases', 'shop', 'orders');
+      await shows('1|item 1|1|2');
+      await database.exec(
+        "UPDATE orders SET item = 'new' WHERE id = 1; DELETE FROM orders WHERE id = 2",
+      );
+      await shows('1|new|1|2', '3|item 3|3|6');
+      await database.exec('ALTER TABLE orders ADD COLUMN extra DEFAULT 9');
+      await shows('1|new|1|2|9');
+      await database.exec('ALTER TABLE orders DROP COLUMN extra');
+      await shows('1|new|1|2');
+    });
+
+    await t.test('rows are added, refused and deleted', async (t) => {
+      await click('Add row');
+      await field('id').fill('-9223372036854775808');
+      await field('n').fill('2.0');
+      await finish('Add');
+      await shows('-9223372036854775808|none|2.0|4.0');
+      await click('Edit row 1');
+      await field('id').fill('9223372036854775808');
+      await page.getByText('This is no integer of 64 bits.').waitFor();
+      await field('id').fill('1');
+      await click('Save');
+      await page.getByText('UNIQUE constraint failed').waitFor();
+      await click('Delete');
+      await finish('Delete the row');
+      await shows('1|new|1|2');
+      t.equal(await inSql('SELECT count(*) FROM orders'), 119);
+    });
+
+    await t.test('an edit does not overwrite what somebody else has written', async (t) => {
+      await click('Edit row 1');
+      await field('item').fill('mine');
+      await database.exec("UPDATE orders SET item = 'theirs', n = 5 WHERE id = 1");
+      await click('Save');
+      await page.getByText('Somebody has changed this row').waitFor();
+      await page.getByText('Now in the database: theirs').waitFor();
+      t.equal(await inSql('SELECT item FROM orders WHERE id = 1'), 'theirs');
+      await finish('Save');
+      await shows('1|mine|5|10');
+      await click('Edit row 1');
+      await field('item').waitFor();
+      await database.exec('UPDATE orders SET n = 5.0 WHERE id = 1');
+      await click('Delete');
+      await click('Delete the row');
+      await page.getByText('Somebody has changed this row').waitFor();
+      t.equal(await inSql('SELECT count(*) FROM orders WHERE id = 1'), 1);
+      await page.reload();
+    });
+
+    await t.test('values, keys and names stay exact', async (t) => {
+      await goTo('databases', 'shop', odd);
+      await shows(
+        `9007199254740992|\ufffd␀|NULL|x'${'0'.repeat(24)}…' 300 kB`,
+        '9007199254740993|\ufffd␀|1.0|a↵b',
+        "0.1|x'00'|NULL|-Inf",
+      );
+      await click('Edit row 1');
+      t.notOk(await field('w').isEditable());
+      await field('Type of v').selectOption('null');
+      await finish('Save');
+      await click('Edit row 2');
+      await field('v').fill('2');
+      await field('w').fill('a\nc');
+      await finish('Save');
+      await click('Edit row 3');
+      await field('Type of v').selectOption('blob');
+      await field('v').fill('00 FF');
+      await field(odd).fill('');
+      await finish('Save');
+      const row = `k || ' ' || hex(${quoted}) || ' ' || quote(v) || ' ' || iif(length(w) > 9, length(w), hex(w))`;
+      t.equal(
+        await inSql(`SELECT group_concat(${row}, ', ') FROM ${quoted}`),
+        "9007199254740992 FF00 NULL 300000, 9007199254740993 FF00 2.0 610D0A63, 0.1  X'00FF' 2D496E66",
+      );
+    });
+
+    await t.test('a view, and a viewer who may only read, get no editor', async (t) => {
+      await goTo('databases', 'shop', 'few');
+      await page.getByText('A view is read-only.').waitFor();
+      const listed = await (await fetch(`http://${follower.address}/api/databases`)).json();
+      const json = listed.map((one) => ({ ...one, mayWrite: false }));
+      await page.route('**/api/databases', (route) => route.fulfill({ json }));
+      await goTo('databases', 'shop', 'orders');
+      await page.getByText('You may only read.').waitFor();
+      await click('View row 1');
+      t.notOk(await field('item').isEditable());
+      t.equal(await page.getByRole('button', { name: /^(Add row|Save|Delete)$/ }).count(), 0);
+      await finish('Close');
+      await page.unroute('**/api/databases');
+    });
+
+    await t.test('a database is created, imported and downloaded, and its URLs work', async (t) => {
+      const file = join(await temporaryDirectory(t), 'my notes.sqlite');
+      sqlite(file, "CREATE TABLE notes (text); INSERT INTO notes VALUES ('imported')");
+      await goTo('databases');
+      await click('New database');
+      await field('Name').fill('shop');
+      await click('Create');
+      await page.getByText('there is a database "shop" already').waitFor();
+      await field('Name').fill('empty');
+      await finish('Create');
+      await page.getByText('This database has no tables').waitFor();
+      await click('Import…');
+      await field('File').setInputFiles(file);
+      await finish('Replace');
+      await page.getByRole('link', { name: 'notes' }).waitFor();
+
+      await goTo('databases');
+      await click('Import…');
+      await field('File').setInputFiles(file);
+      await finish('Import');
+      await page.getByRole('heading', { name: 'my notes' }).waitFor();
+      const download = page.waitForEvent('download');
+      await page.getByRole('link', { name: 'Download', exact: true }).click();
+      t.equal(contentOfFile(await (await download).path()), contentOfFile(file));
+
+      await click('Connect…');
+      const copied = async (client) => {
+        await click(`Copy: ${client}`);
+        await page.getByRole('button', { name: `Copied: ${client}` }).waitFor();
+        return page.evaluate('navigator.clipboard.readText()');
+      };
+      const imported = await connect(await copied('@dqlited/client'));
+      t.teardown(() => imported.close());
+      t.equal(await imported.query('SELECT text FROM notes').value(), 'imported');
+      const request = { method: 'POST', body: 'SELECT text FROM notes' };
+      const answer = await fetch(await copied('libSQL, Drizzle, Prisma'), request);
+      t.strictSame(await answer.json(), [{ text: 'imported' }]);
+      await finish('Close');
+    });
+
+    await t.test('the grid says when it is not current, and goes on by itself', async () => {
+      await goTo('databases', 'shop', 'orders');
+      await shows('1|mine|5.0|10.0');
+      await follower.process.kill();
+      await page.getByText('Not current').waitFor();
+      await database.exec('DELETE FROM orders WHERE id = 1');
+      await cluster.start(follower);
+      await shows('3|item 3|3|6');
+      await page.getByText('Live', { exact: true }).waitFor();
+    });
+  },
+);

@@ -1,0 +1,43 @@
+import t from 'tap';
+import { dqlited } from '../support/command-line.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
+
+t.test('upgrade-check says whether the next server can be restarted', async (t) => {
+  const cluster = await TestCluster.of(t, 1);
+  const first = await cluster.leader();
+  const check = (node: Node, ...more: string[]) =>
+    dqlited(['cluster', 'upgrade-check', '--data-dir', node.directory, ...more]);
+
+  const alone = await check(first);
+  t.equal(alone.code, 1);
+  t.match(alone.err, /^dqlited: not safe now: without 127\S+ no majority[^\n]+\n$/);
+
+  const second = await cluster.add();
+  await cluster.untilRoles({ voter: 1, standby: 1 });
+  const untilSafe = () =>
+    until(
+      async () => (await check(second)).code === 0,
+      () => 'the second server can be restarted',
+    );
+  await untilSafe();
+  const { code, out } = await check(second, '--json');
+  t.equal(code, 0);
+  t.match(JSON.parse(out), {
+    safe: true,
+    next: { id: second.id, address: second.address },
+    members: [
+      { address: first.address, leader: true, version: /^\d+\.\d+\.\d+/ },
+      { address: second.address, leader: false, version: /^\d+\.\d+\.\d+/ },
+    ],
+  });
+
+  await second.process.stop();
+  const without = await check(first);
+  t.equal(without.code, 1);
+  t.match(without.err, `not safe now: ${second.address} does not answer`);
+
+  await cluster.start(second);
+  await untilSafe();
+  t.match((await check(first)).out, `safe: restart ${second.address} next (standby)`);
+});

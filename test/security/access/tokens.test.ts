@@ -1,0 +1,331 @@
+import { createHmac } from 'node:crypto';
+import { statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { connect } from '../../../packages/client/src/index.ts';
+import { allRoutes } from '../../../scripts/releases/surface.ts';
+import { hashPassword } from '../../../src/security/access/password-hash.ts';
+import { readTokenKeys } from '../../../src/security/access/token-keys.ts';
+import { builtRelease } from '../../support/built-release.ts';
+import { TestAuthority } from '../../support/certificates.ts';
+import { dqlited } from '../../support/command-line.ts';
+import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { execute, statement } from '../../support/libsql.ts';
+import { ciOnly } from '../../support/settings.ts';
+import { inSeconds, TokenSigner, unsignedToken } from '../../support/tokens.ts';
+import { until } from '../../support/until.ts';
+import { ask, HranaSocket } from '../../support/web-client.ts';
+
+t.setTimeout(600_000);
+
+const folder = await temporaryDirectory(t);
+const signer = new TokenSigner();
+const keyFile = join(folder, 'keys.pub');
+const flags = signer.flagsWith(keyFile);
+const leader = await daemonFor(t, flags);
+const follower = await startDaemon({
+  directory: await temporaryDirectory(t),
+  id: 2,
+  flags: [...flags, '--join', leader.address],
+});
+t.teardown(() => follower.kill());
+
+const full = signer.token();
+const sql = (token: string | undefined, database: string, body: string, server = leader) =>
+  ask(`http://${server.address}/db/${database}`, { token, body });
+for (const database of ['app', 'default', 'other']) {
+  await sql(full, database, "CREATE TABLE t (v); INSERT INTO t VALUES ('a secret row')");
+}
+
+t.test('every route answers each kind of token as it should', async (t) => {
+  const only = (right: string, ...ns: string[]) => signer.token({ p: { [right]: { ns } } });
+  const tokens = {
+    none: undefined,
+    expired: signer.token({ exp: inSeconds(-5) }),
+    forged: new TokenSigner().token(),
+    other: only('rw', 'other'),
+    reader: only('ro', 'app', 'default'),
+    writer: only('rw', 'app', 'default'),
+  };
+  /** The body that runs a statement. Undefined: the route takes none. */
+  const bodyFor = (method: string, path: string, text: string) => {
+    const stmt = statement(text);
+    if (path.endsWith('/pipeline')) return { requests: [execute(text), { type: 'close' }] };
+    if (/\/(batch|cursor)$/.test(path)) return { batch: { steps: [{ stmt }] } };
+    if (path.endsWith('/execute')) return { stmt };
+    return method === 'POST' && /^\/(db\/)?(:database)?$/.test(path) ? text : undefined;
+  };
+  const isOpen =
+    /^\/(livez|readyz|metrics)$|\/(health|version|info|export\/1|sync\/.*|ReplicationLog\/:call)$|admission/;
+  let written = 0;
+  for (const server of [leader, follower]) {
+    for (const { method, path, needs } of allRoutes()) {
+      const url = `http://${server.address}${path.replace(/:database|:name(?=\/file)/, 'app').replace(/:\w+/g, '2')}`;
+      const headers = { 'x-namespace': 'default' };
+      const runsSql = bodyFor(method, path, '') !== undefined;
+      const outcome = async (token: string | undefined): Promise<string> => {
+        const send = (text: string) =>
+          ask(url, { method, token, headers, body: bodyFor(method, path, text) });
+        const { body, status } = await send('SELECT v FROM t LIMIT 1');
+        if (status === 401 || status === 403) return String(status);
+        if (!body.includes('a secret row'))
+          return token === tokens.other && /"(app|default)"/.test(body) ? 'names' : 'no data';
+        if (!runsSql) return 'reads';
+        const write = await send('INSERT INTO t VALUES (1)');
+        if (/SQLITE_READONLY/.test(write.body)) return 'reads';
+        written++;
+        return 'writes';
+      };
+      const got: string[] = [];
+      for (const token of Object.values(tokens)) got.push(await outcome(token));
+      let wanted = /401,401,401,no data,no data,no data/;
+      if (needs === 'nothing' && method === 'POST') wanted = /^(403|no data)(,\1){5}$/;
+      else if (isOpen.test(path)) wanted = /^(no data|names)(,(no data|names)){5}$/;
+      else if (runsSql) wanted = /401,401,401,403,reads,writes/;
+      else if (/\/(live|changes)$/.test(path)) wanted = /401,401,401,403,no data,no data/;
+      else if (method === 'GET' && /\/(dump|file)$/.test(path))
+        wanted = /401,401,401,403,reads,reads/;
+      else if (method !== 'GET' || /log|settings/.test(path)) wanted = /401,401,401,403,403,403/;
+      t.match(got.join(), wanted, `${method} ${path}`);
+    }
+    const got: string[] = [];
+    for (const token of Object.values(tokens)) {
+      const client = await HranaSocket.open(`ws://${server.address}/app`);
+      const answers = await Promise.all([
+        client.hello(token),
+        client.request({ type: 'open_stream', stream_id: 1 }),
+        client.value('SELECT v FROM t LIMIT 1'),
+        client.value('INSERT INTO t VALUES (1)'),
+      ]);
+      got.push(answers[0].code ?? `${answers[2]}: ${answers[3] ?? 'written'}`);
+      client.socket.close();
+    }
+    written++;
+    t.strictSame(
+      got,
+      [
+        ...Array(3).fill('LOGIN_NEEDED'),
+        'SQLITE_AUTH',
+        'a secret row: SQLITE_READONLY',
+        'a secret row: written',
+      ],
+      'WebSocket',
+    );
+  }
+  let rows = 0;
+  for (const database of ['app', 'default']) {
+    rows += JSON.parse((await sql(full, database, 'SELECT count(*) - 1 AS n FROM t')).body)[0].n;
+  }
+  t.equal(rows, written, 'only the token that may write has written');
+  t.strictSame([leader, follower].flatMap(errorLines), []);
+});
+
+t.test(
+  "claims mean what they mean to libSQL's server, and a doubtful token is refused",
+  async (t) => {
+    const hmac = unsignedToken('HS256', { a: 'rw' });
+    const [head, , signature] = signer.token({ a: 'ro' }).split('.');
+    const cases: [string | object, string][] = [
+      [{}, '200 200 200'],
+      [{ a: 'ro' }, '200 403 200'],
+      [{ id: 'app' }, '200 200 403'],
+      [{ id: 'app', a: 'ro', exp: inSeconds(3600) }, '200 403 403'],
+      [{ id: '*' }, '403 403 403'],
+      [{ a: 'rw', p: { roa: { ns: ['app'] }, rwa: { ns: ['other'] } } }, '200 403 200'],
+      [{ p: { ro: { ns: ['app'] }, ddl: { ns: ['app'] } } }, '200 200 403'],
+      [{ p: {} }, '403 403 403'],
+      [{ p: { rw: { tags: ['app'] } } }, '403 403 403'],
+      ...[
+        { a: 'read' },
+        { id: 7 },
+        { p: [] },
+        { p: { ro: { ns: 'app' } } },
+        { exp: 'never' },
+        { nbf: inSeconds(3600) },
+      ].map((claims): [object, string] => [claims, '401 401 401']),
+      [`${unsignedToken('none', { a: 'rw' })}.`, '401 401 401'],
+      [
+        `${hmac}.${createHmac('sha256', signer.pem).update(hmac).digest('base64url')}`,
+        '401 401 401',
+      ],
+      [`${head}.${full.split('.')[1]}.${signature}`, '401 401 401'],
+      ['a.b.c', '401 401 401'],
+    ];
+    for (const [claims, wanted] of cases) {
+      const token = typeof claims === 'string' ? claims : signer.token(claims);
+      const answers = [
+        await sql(token, 'app', 'SELECT 1', follower),
+        await sql(token, 'app', 'UPDATE t SET v = v', follower),
+        await sql(token, 'other', 'SELECT 1', follower),
+      ];
+      t.equal(answers.map(({ status }) => status).join(' '), wanted, JSON.stringify(claims));
+    }
+  },
+);
+
+t.test('two tokens with one name share neither a session nor a stream', async (t) => {
+  const [writer, reader] = ['rw', 'ro'].map((a) => signer.token({ a, sub: 'same' }));
+  for (const server of [leader, follower]) {
+    t.match(await sql(writer, 'app', 'UPDATE t SET v = v', server), { status: 200 });
+    t.match(await sql(reader, 'app', 'UPDATE t SET v = v', server), { status: 403 });
+    for (const first of ['BEGIN', 'PRAGMA foreign_keys = OFF']) {
+      const url = `http://${server.address}/app/v3/pipeline`;
+      const { baton } = JSON.parse(
+        (await ask(url, { token: writer, body: { requests: [execute(first)] } })).body,
+      );
+      for (const { address } of [leader, follower]) {
+        const body = { baton, requests: [execute('DELETE FROM t')] };
+        t.match(await ask(`http://${address}/app/v3/pipeline`, { token: reader, body }), {
+          body: /STREAM_EXPIRED/,
+        });
+      }
+    }
+  }
+});
+
+t.test('streams end with their token, and a new hello keeps a WebSocket', async (t) => {
+  const exp = inSeconds(8);
+  const short = signer.token({ exp });
+  const url = `ws://${follower.address}/other`;
+  const [ending, renewed, weakened] = await Promise.all(
+    [1, 2, 3].map(() => HranaSocket.withStream(url, short)),
+  );
+  const own = await connect(`dqlite://${leader.address}/other?authToken=${short}`);
+  t.teardown(() => own.close());
+  await own.query('SELECT 1');
+  await renewed.value('PRAGMA recursive_triggers = ON');
+  await renewed.hello(full);
+  await weakened.value('BEGIN');
+  await weakened.hello(signer.token({ a: 'ro' }));
+  t.equal(await weakened.value('DELETE FROM t'), 'TRANSACTION_LOST');
+  await ending.value('BEGIN');
+  await ending.value('DELETE FROM t');
+  t.match(await ending.closed, /^1008 the token has expired/);
+  t.ok(Date.now() >= exp * 1000);
+  t.equal(await renewed.value('UPDATE t SET v = v RETURNING v'), 'a secret row');
+  t.equal(await renewed.value('PRAGMA recursive_triggers'), '1');
+  await t.rejects(own.query('SELECT 1').all(), /has expired/);
+  t.match(await sql(short, 'other', 'SELECT 1'), { status: 401, body: /it has expired/ });
+  for (const { socket } of [renewed, weakened]) socket.close();
+});
+
+t.test('the commands make keys and tokens, and a running server changes its keys', async (t) => {
+  const key = join(folder, 'new.key');
+  t.match(await dqlited(['access', 'key', key]), { code: 0 });
+  t.equal(statSync(key).mode & 0o777, 0o600);
+  t.match(await dqlited(['access', 'key', key]), { code: 2, err: /exists/ });
+  const make = (...more: string[]) => dqlited(['access', 'token', '--key', key, ...more]);
+  t.match(await make('--expires', '30'), { code: 2, err: /with a unit/ });
+  const token = (await make('--database', 'app', '--read-only', '--expires', '30d')).out.trim();
+  const { exp, iat, p } = JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString());
+  t.strictSame([Math.round((exp - iat) / 86_400), p], [30, { ro: { ns: ['app'] } }]);
+
+  const [raw] = (await readTokenKeys([join(folder, 'new.pub')])).keys();
+  const statusOf = async (one: string) => (await sql(one, 'app', 'SELECT 1')).status;
+  writeFileSync(keyFile, `${signer.pem}\n${raw}\n`);
+  await until(
+    async () => (await statusOf(token)) === 200,
+    () => 'the new key counts',
+  );
+  const run = (text: string, ...more: string[]) =>
+    dqlited(['sql', '-s', leader.address, ...more, 'app', text]);
+  t.match(await run('SELECT v FROM t LIMIT 1', '--auth-token', token), {
+    code: 0,
+    out: /a secret row/,
+  });
+  t.match(await run('DELETE FROM t', '--auth-token', token), { code: 1, err: /may only read/ });
+  t.match(
+    await dqlited([
+      'dump',
+      '-s',
+      leader.address,
+      '--auth-token',
+      token,
+      'app',
+      join(folder, 'app.db'),
+    ]),
+    { code: 0 },
+  );
+  t.match(await run('SELECT v FROM t'), { code: 1, err: /may not open/ });
+
+  const open = await HranaSocket.withStream(`ws://${leader.address}/app`, full);
+  writeFileSync(keyFile, 'no key');
+  await until(
+    () => /the old ones stay/.test(leader.log()),
+    () => leader.log(),
+  );
+  t.equal(await statusOf(full), 200);
+  writeFileSync(keyFile, String(raw));
+  t.match(await open.closed, /^1008 .*its key was removed/);
+  t.strictSame([await statusOf(full), await statusOf(token)], [401, 200]);
+  await t.rejects(readTokenKeys([key]), /holds a private key/);
+});
+
+t.test('with TLS, tokens work beside passwords and certificates', async (t) => {
+  const authority = await TestAuthority.create(folder);
+  const [server, ops] = [
+    await authority.issue('server', true),
+    await authority.issue('ops', false),
+  ];
+  const file = join(folder, 'access.yaml');
+  const password = hashPassword('let me see', { cost: 5, blockSize: 8, parallelism: 1 });
+  writeFileSync(file, `ops: admin\nnobody: admin\nshop: { app: write, password: "${password}" }`);
+  for (const more of [[], ['--access', file]]) {
+    const { address } = await daemonFor(t, [
+      ...server.flags,
+      ...signer.flagsWith(join(folder, 'tls.pub')),
+      ...more,
+    ]);
+    const { ca } = server.texts;
+    const statusOf = async (options: object) =>
+      (
+        await ask(`https://${address}/app`, {
+          ca,
+          body: 'CREATE TABLE IF NOT EXISTS t (v)',
+          ...options,
+        })
+      ).status;
+    const senders = [
+      {},
+      { token: full },
+      ops.texts,
+      { ...ops.texts, token: signer.token({ a: 'ro' }) },
+      { auth: 'shop:let me see' },
+    ];
+    const got: number[] = [];
+    for (const sender of senders) got.push(await statusOf(sender));
+    t.strictSame(got, [401, 200, 200, 403, more.length > 0 ? 200 : 401]);
+    const own = await connect({
+      servers: [address],
+      database: 'app',
+      tls: { ca },
+      authToken: signer.token({ a: 'ro' }),
+    });
+    t.teardown(() => own.close());
+    t.strictSame(await own.query('SELECT * FROM t'), []);
+    await t.rejects(own.exec('INSERT INTO t VALUES (1)'), /may only read/);
+  }
+});
+
+t.test('a leader of a release without tokens gives their holders no rights', ciOnly, async (t) => {
+  const old = await startDaemon({
+    directory: await temporaryDirectory(t),
+    command: builtRelease('716d5f07'),
+  });
+  t.teardown(() => old.kill());
+  await sql(undefined, 'app', 'CREATE TABLE t (v)', old);
+  const joining = [...signer.flagsWith(join(folder, 'old.pub')), '--join', old.address];
+  const young = await startDaemon({
+    directory: await temporaryDirectory(t),
+    id: 2,
+    flags: joining,
+  });
+  t.teardown(() => young.kill());
+  for (const token of [signer.token({ a: 'ro' }), full]) {
+    t.match(await sql(token, 'app', 'DROP TABLE t', young), {
+      status: 403,
+      body: /without tokens: upgrade it/,
+    });
+  }
+  t.match(await sql(undefined, 'app', 'SELECT * FROM t', old), { status: 200 });
+});

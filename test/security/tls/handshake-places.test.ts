@@ -1,0 +1,83 @@
+import { Socket } from 'node:net';
+import t from 'tap';
+import { HandshakePlaces, type Place } from '../../../src/security/tls/handshake-places.ts';
+import { until } from '../../runtime/sockets/socket-pair.ts';
+
+/** Two places for each group, and who got one, in this order. */
+function twoPlaces() {
+  const places = new HandshakePlaces(2);
+  const started: string[] = [];
+  const taken = new Map<string, Place>();
+  const sockets = new Map<string, Socket>();
+  const enter = (group: string, ...clients: readonly string[]): void => {
+    for (const client of clients) {
+      const socket = new Socket();
+      sockets.set(client, socket);
+      places.enter(group, socket, (place) => {
+        started.push(client);
+        taken.set(client, place);
+      });
+    }
+  };
+  return { enter, started, taken, sockets };
+}
+
+const turns = async (count: number): Promise<void> => {
+  for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
+};
+
+t.test('one handshake begins in a turn, and groups take turns', async (t) => {
+  const { enter, started } = twoPlaces();
+  enter('a', 'a1', 'a2', 'a3');
+  enter('b', 'b1');
+  t.strictSame(started, []);
+  await turns(1);
+  t.strictSame(started, ['a3']);
+  await turns(10);
+  t.strictSame(started, ['a3', 'b1', 'a2'], 'the oldest of the full group waits');
+});
+
+t.test('a client with a certificate frees its place at once, and only once', async (t) => {
+  const { enter, sockets, started, taken } = twoPlaces();
+  enter('a', 'old', 'gone', 'new', 'first', 'second');
+  await turns(10);
+  t.strictSame(started, ['second', 'first']);
+  sockets.get('gone')?.destroy();
+  taken.get('first')?.leave();
+  await turns(10);
+  t.strictSame(started.slice(2), ['new']);
+  taken.get('first')?.leave();
+  await turns(10);
+  t.strictSame(started.slice(2), ['new']);
+  taken.get('new')?.leave();
+  await turns(10);
+  t.strictSame(started.slice(2), ['new', 'old']);
+});
+
+t.test('the places of strangers become free one after the other', async (t) => {
+  const { enter, started, taken } = twoPlaces();
+  enter('a', 'third', 'second', 'first', 'zeroth');
+  await turns(10);
+  // Each handshake has taken 20 ms: the next stranger comes 200 ms later.
+  const now = performance.now();
+  for (const place of taken.values()) place.took(20);
+  const times: number[] = [];
+  for (const count of [3, 4]) {
+    await until(() => started.length === count);
+    times.push(performance.now() - now);
+  }
+  // Timers count from the beginning of their turn.
+  t.ok((times[0] ?? 0) > 900);
+  t.ok((times[1] ?? 0) > 1100);
+});
+
+t.test('when too many wait, the oldest is given up', (t) => {
+  const { enter, sockets } = twoPlaces();
+  const names = Array.from({ length: 1025 }, (_, i) => String(i));
+  enter('a', ...names);
+  t.strictSame(
+    names.filter((name) => sockets.get(name)?.destroyed),
+    ['0'],
+  );
+  t.end();
+});
