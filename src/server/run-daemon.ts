@@ -2,6 +2,7 @@ import type { Logger } from '../base/logger.ts';
 import { loadNativeAddon } from '../native/addon.ts';
 import { createLogger } from '../operations/observe/logging.ts';
 import type { Config } from '../operations/settings/config.ts';
+import { Ending } from '../runtime/process/ending.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
@@ -23,6 +24,8 @@ export interface RunOptions {
 const FAILED = 1;
 /** The server counts as alive if Raft has answered within this many periods of the watchdog. */
 const WATCHDOG_PERIODS = 2;
+/** How long a stop may take beyond --stop-timeout. With the default, it ends before systemd's 60 s. */
+const CLOSING_MS = 40_000;
 
 /**
  * Runs a server until SIGTERM or SIGINT. An unexpected error ends the process with one line in the log and exit code 1. The
@@ -41,6 +44,7 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
   logNodeWarnings(logger);
+  const ending = new Ending(logger);
   const fatal = (error: unknown): void => {
     logger.error({ err: error }, 'the server ends because of an error');
     // `process.exit` waits for threads that wait for the disk. With a stalled disk it would never return.
@@ -85,7 +89,9 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   options.onReady(daemon.address);
   manager.ready(`serving on ${daemon.address}`);
   await stopped;
+  ending.killAfter(config.stopTimeout + CLOSING_MS, 'the server does not close its files');
   await stop(daemon, manager, logger);
+  await ending.finish();
 }
 
 async function stop(

@@ -1,9 +1,11 @@
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { connect, type Database } from '../../packages/client/src/index.ts';
 import { askControl } from '../../src/operations/observe/control.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
 /** The beginning of a statement that never ends by itself. Other requests are answered only when they do not wait for it. */
@@ -45,6 +47,28 @@ t.test('reads and writes are answered while a query runs on an SQL thread', asyn
   const { statements } = await askControl(directory, 'status', 5000);
   const sql = `${endless} SELECT count(*) FROM n`;
   t.match(statements, [{ database: 'one', request: 'querySql', waitsFor: 'an SQL thread', sql }]);
+  await interrupted(client);
+});
+
+t.test('no thread has a priority at which it would starve beside other programs', async (t) => {
+  const daemon = await daemonFor(t);
+  const client = await opened(t, daemon);
+  client.send(request.querySql(`${endless} SELECT count(*) FROM n`));
+  const tasks = `/proc/${daemon.processId}/task`;
+  const threads = () =>
+    readdirSync(tasks).map((thread) => {
+      const fields = readFileSync(`${tasks}/${thread}/stat`, 'latin1').split(') ')[1]?.split(' ');
+      return { ticks: Number(fields?.[11]), nice: Number(fields?.[16]) };
+    });
+  // A tick is 10 ms of CPU time. V8's threads have the nice value 10.
+  const isLongStatement = ({ nice, ticks }: { nice: number; ticks: number }) =>
+    ticks > 60 && nice !== 0 && nice !== 10;
+  await until(
+    () => threads().some(isLongStatement),
+    () => 'a long statement',
+  );
+  t.equal(threads().find(isLongStatement)?.nice, 5);
+  t.equal(Math.max(...threads().map(({ nice }) => nice)), 10);
   await interrupted(client);
 });
 

@@ -10,7 +10,7 @@ import { Parcel } from '../../threads/parcel.ts';
 import { scrubService } from './scrub-service.ts';
 
 /** Linux gives each thread a priority of its own: requests and Raft come first. */
-const priority = 15;
+const priority = 10;
 /** The part of the disk's time that this thread uses at most. */
 const shareOfDisk = 1 / 20;
 /** The scrub never reads faster than this: checking takes processor time, too. */

@@ -37,7 +37,7 @@ export function sqlThreadCreator(
     });
     // A start takes more time than many statements. Small requests do not wait for it.
     for (const thread of system.threads()) {
-      if (!others.has(thread)) system.setThreadPriority(statementPriority.short, thread);
+      if (!others.has(thread)) system.setThreadPriority(statementPriority, thread);
     }
     worker.once('message', () => {
       worker.on('message', (message: FromSqlThread | number) => {

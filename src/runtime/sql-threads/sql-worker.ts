@@ -1,5 +1,6 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../base/assert.ts';
+import { system } from '../../native/system.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
 import type { FromSqlThread, ToSqlThread } from '../../sql/thread/messages.ts';
 import { StatementRunner } from '../../sql/thread/statement-runner.ts';
@@ -12,7 +13,7 @@ import { threadStore } from '../../vfs/versions/database-view.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
 import { SliceGate } from './slice-gate.ts';
-import { StatementPriority } from './statement-priority.ts';
+import { statementPriority } from './statement-priority.ts';
 
 /** What an SQL thread is started with. */
 export interface SqlThreadData {
@@ -31,7 +32,7 @@ const cachePages = 2048;
 /** An SQL thread. */
 function run(port: MessagePort, data: SqlThreadData): void {
   const { directory, engine, limits, pageLimits } = data;
-  const priority = new StatementPriority();
+  system.setThreadPriority(statementPriority);
   const slice = new SliceGate(data.slice);
   const all = { ...limits, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
@@ -45,20 +46,13 @@ function run(port: MessagePort, data: SqlThreadData): void {
     }),
     spillFile: (descriptor) => new NodeScratchFile(directory, descriptor),
     post: (message: FromSqlThread) => port.postMessage(message),
-    onProgress: () => {
-      priority.check();
-      slice.await();
-    },
-    isSpent: () => !priority.end(),
+    onProgress: () => slice.await(),
   });
   port.on('message', (message: ToSqlThread) => {
     slice.work(() => {
       if (message.type === 'more') runner.more(message.id);
       else if (message.type === 'rollBack') runner.rollBack();
-      else {
-        priority.begin();
-        runner.run(message.job);
-      }
+      else runner.run(message.job);
     });
   });
   collectWhenIdle();

@@ -8,10 +8,10 @@ export interface PasswordQuestion {
   readonly hash: string;
 }
 
-/** Linux gives each thread a priority of its own: requests come before passwords. */
-const LOWEST_PRIORITY = 19;
+/** Requests come before passwords, but logins must not starve on a busy machine. */
+const PRIORITY = 10;
 
-system.setThreadPriority(LOWEST_PRIORITY);
+system.setThreadPriority(PRIORITY);
 parentPort?.on('message', ({ hash, password }: PasswordQuestion) => {
   const stored = parsePasswordHash(hash);
   parentPort?.postMessage(stored !== undefined && isPassword(password, stored));

@@ -33,8 +33,6 @@ export interface StatementRunnerDependencies {
   readonly spillFile?: (descriptor: number) => ScratchFile;
   /** Called often while a statement runs. */
   readonly onProgress?: () => void;
-  /** Whether the thread should run no other statement. */
-  readonly isSpent?: () => boolean;
 }
 
 /** Runs the statements of an SQL thread, one at a time. */
@@ -155,14 +153,14 @@ export class StatementRunner {
 
   /** What a statement has left behind. */
   #left(): Ended {
-    const { engine, isSpent } = this.#deps;
+    const { engine } = this.#deps;
     const transaction = this.#transaction;
     return {
       open: transaction !== undefined,
       hasVersion: transaction?.connection.version !== undefined,
       writing: transaction?.connection.writing === true,
       settings: engine.broken ? undefined : transaction?.connection.settings,
-      spent: engine.broken || engine.memoryBytes > keptMemoryBytes || isSpent?.() === true,
+      spent: engine.broken || engine.memoryBytes > keptMemoryBytes,
     };
   }
 
