@@ -1,29 +1,33 @@
 /**
- * `npm test`: sets up the checkout, checks types, lint and format, and runs the tests as test/plan.ts says. Prints a line with the time
- * of each file, the report of each failure, and at the end what did not run. test.log keeps all reports and times. The last line is
- * `N passed, N failed[, N skipped]`. Each file runs once. Arguments are test files: `npm test -- test/raft/paper.test.ts`.
+ * `npm test`: sets up the checkout, checks types, lint and format, and runs the tests as test/plan.ts
+ * says. Each file runs once. The output has a line for each task and the report of each failure, and
+ * its last line is `N passed, N failed[, N skipped]`. test.log gets each report as soon as its task
+ * ends, and finally what did not run and how long each task took.
+ *
+ * Arguments are test files or folders: `npm test -- test/raft/paper.test.ts test/storage`.
  */
 import { spawn } from 'node:child_process';
-import { createWriteStream, readdirSync } from 'node:fs';
+import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { childCpuSeconds, runInParallel } from './parallel.mjs';
 import { Progress } from './progress.mjs';
 import { setUpOrExit } from './setup.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** How many tasks run at the same time. */
-const PARALLEL = 2;
-/** A test has a timeout of its own. This timeout ends a file that hangs in a loop, where no timer of its own can run. */
+/** Ends a file that hangs in a loop, where the timeout of its test cannot fire. */
 const FILE_TIMEOUT_MS = 20 * 60_000;
-/** How many of the slowest files the end of a run names. */
-const SLOWEST_SHOWN = 10;
+/** How many of the slowest tasks the end of a CI run lists. */
+const SLOWEST_SHOWN = 20;
+const LOG_FILE = 'test.log';
 
 // biome-ignore lint/style/noProcessEnv: the tests inherit the environment
 const inherited = process.env;
 const isCi = Boolean(inherited.CI);
-/** The tools of others that tests run must not report to their makers. */
+const isNightly = isCi && Boolean(inherited.NIGHTLY);
+/** The third-party tools that tests run must not send telemetry. */
 const noTelemetry = { DO_NOT_TRACK: '1', CHECKPOINT_DISABLE: '1' };
 
 const checks = [
@@ -57,65 +61,107 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 }
 
 await setUpOrExit();
-// The loader for TypeScript is there only after the set-up.
-const { tsImport } = await import('tsx/esm/api');
-const plan = await tsImport('../test/plan.ts', import.meta.url);
+// The compiler is installed only after the set-up.
+const { compiledPath, compileTests } = await import('./compile-tests.mjs');
+await compileTests();
+// The set-up and the compiler do not count as part of the first task.
+childCpuSeconds();
+const plan = await import(pathToFileURL(compiledPath('test/plan.ts')).href);
 
 const named = process.argv.slice(2).map((path) => relative(root, resolve(path)));
-const tests = (named.length > 0 ? named : plannedFiles()).map((name) => ({
-  name,
-  isTest: true,
-  args: ['--import=./scripts/typescript.mjs', name],
-}));
-const tasks = [...(named.length > 0 ? [] : checks), ...tests];
+const isWholeRun = named.length === 0;
+const tasks = isWholeRun
+  ? [...tasksFor(plannedFiles('test')), ...(isNightly ? [] : checks)]
+  : named.flatMap((path) => (isFolder(path) ? tasksFor(plannedFiles(path)) : [fileTask(path)]));
+tasks.sort((a, b) => plan.rank(a.name) - plan.rank(b.name));
 
-const log = createWriteStream('test.log');
+writeFileSync(LOG_FILE, '');
 const progress = new Progress(tasks.length);
-const together = tasks.filter(({ name }) => !plan.runsAlone(name)).values();
-await Promise.all(Array.from({ length: PARALLEL }, () => runTasks(together)));
-await runTasks(tasks.filter(({ name }) => plan.runsAlone(name)));
+await runInParallel(
+  tasks.filter(({ name }) => !plan.runsAlone(name)),
+  runTask,
+);
+for (const task of tasks.filter(({ name }) => plan.runsAlone(name))) await runTask(task);
 progress.end();
+printSummary();
+process.exitCode = counts.failed > 0 ? 1 : 0;
 
-const slowestFirst = times
-  .sort((a, b) => b.seconds - a.seconds)
-  .map(({ name, seconds }) => `${seconds.toFixed(1).padStart(8)} s  ${name}`);
-log.end(`# Times\n${slowestFirst.join('\n')}\n`);
-if (named.length === 0) progress.print('Slowest:', ...slowestFirst.slice(0, SLOWEST_SHOWN));
-if (leftOut.length > 0) progress.print('Not run, or run in part:', ...leftOut);
-if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks.map((name) => `  ${name}`));
-const { passed, failed, skipped } = counts;
-progress.print(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
-process.exitCode = failed > 0 ? 1 : 0;
-
-/** The files of this run, in the order in which they begin. A long file that is left out counts as one skip. */
-function plannedFiles() {
-  const all = readdirSync(join(root, 'test'), { recursive: true })
-    // Packages that tests have installed may bring tests of their own.
-    .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
-    .map((path) => join('test', path))
-    .sort((a, b) => plan.rank(a) - plan.rank(b) || (a < b ? -1 : 1));
-  if (isCi) return all;
-  const long = all.filter(plan.isLong);
-  counts.skipped += long.length;
-  leftOut.push(`  ${long.length} long files, which test/plan.ts names: they run with CI=1`);
-  return all.filter((file) => !long.includes(file));
+function isFolder(path) {
+  return statSync(resolve(root, path), { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
-/** Runs the tasks that still wait, one after the other. */
-async function runTasks(waiting) {
-  for (const { name, isTest, args } of waiting) {
-    progress.begin(name);
-    const startedAt = performance.now();
-    const { code, lines } = await run(args);
-    const seconds = (performance.now() - startedAt) / 1000;
-    times.push({ name, seconds });
-    log.write(`# Subtest: ${name} (${seconds.toFixed(1)} s)\n${lines.join('\n')}\n\n`);
-    const failedBefore = counts.failed;
-    const problems = isTest ? countTests(name, code, lines) : countCheck(code, lines);
-    const isOk = counts.failed === failedBefore;
-    if (!isOk) failedTasks.push(name);
-    progress.finish(name, isOk, problems);
+/** The files below `folder` that belong to this run. A file that is left out counts as one skip. */
+function plannedFiles(folder) {
+  const all = readdirSync(join(root, folder), { recursive: true })
+    // Packages that tests have installed may bring tests of their own.
+    .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
+    .map((path) => join(folder, path))
+    .sort();
+  if (isNightly) {
+    return all.filter((file) => plan.runsNightly(file, readFileSync(join(root, file), 'utf8')));
   }
+  const omitted = all.filter(isCi ? plan.isNightlyOnly : plan.isLong);
+  counts.skipped += omitted.length;
+  leftOut.push(...omitted.map((file) => `  ${file}`));
+  return all.filter((file) => !omitted.includes(file));
+}
+
+/** Makes one task for each folder whose files share a process, and one for each other file. */
+function tasksFor(files) {
+  const folders = new Set(files.map(plan.sharedFolder).filter((folder) => folder !== undefined));
+  const shared = [...folders].map((folder) => {
+    const members = files.filter((file) => plan.sharedFolder(file) === folder);
+    return testTask(folder, ['scripts/shared-process.mjs', ...members]);
+  });
+  return [...shared, ...files.filter((file) => !plan.sharedFolder(file)).map(fileTask)];
+}
+
+function fileTask(file) {
+  return testTask(file, [compiledPath(file)]);
+}
+
+function testTask(name, args) {
+  // Node parses these certificates at each start, which doubles the time that a process needs to start.
+  const certificates = plan.downloads(name) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
+  return { name, isTest: true, args: ['--enable-source-maps', ...args], environment: certificates };
+}
+
+async function runTask({ name, isTest, args, environment }) {
+  progress.begin(name);
+  const startedAt = performance.now();
+  const { code, lines, cpuSeconds } = await run(args, environment);
+  const seconds = (performance.now() - startedAt) / 1000;
+  times.push({ name, seconds, cpuSeconds });
+  const took = `${seconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s of CPU`;
+  appendFileSync(LOG_FILE, `# Subtest: ${name} (${took})\n${lines.join('\n')}\n\n`);
+  const failedBefore = counts.failed;
+  const problems = isTest ? countTests(name, code, lines) : countCheck(code, lines);
+  const isOk = counts.failed === failedBefore;
+  if (!isOk) {
+    failedTasks.push(name);
+    appendFileSync(LOG_FILE, `# Failed: ${name}\n\n`);
+  }
+  progress.finish(name, isOk, problems);
+}
+
+function printSummary() {
+  const column = (seconds) => `${seconds.toFixed(1).padStart(8)} s`;
+  const slowestFirst = times
+    .sort((a, b) => b.seconds - a.seconds)
+    .map(({ name, seconds, cpuSeconds }) => `${column(seconds)}${column(cpuSeconds)}  ${name}`);
+  const sections = ['# Not run, or run in part', ...leftOut, '# Times (elapsed, CPU)'];
+  appendFileSync(LOG_FILE, `${[...sections, ...slowestFirst].join('\n')}\n`);
+
+  if (isCi && isWholeRun) {
+    progress.print('Slowest (elapsed, CPU):', ...slowestFirst.slice(0, SLOWEST_SHOWN));
+  }
+  if (failedTasks.length > 0) progress.print('Failed:', ...failedTasks.map((name) => `  ${name}`));
+  if (leftOut.length > 0 && !isNightly) {
+    const more = isCi ? '.ci/nightly adds the longest tests' : 'CI=1 adds the long tests';
+    progress.print(`${more}, which ${LOG_FILE} lists.`);
+  }
+  const { passed, failed, skipped } = counts;
+  progress.print(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
 }
 
 /** Counts a check, and returns what to print of its output. */
@@ -134,12 +180,14 @@ function countTests(name, code, lines) {
   const hasCrashed = code !== 0 && failed === 0;
   const skips = lines.flatMap(skipIn);
   const isSilent = code === 0 && of('pass') + failed + skips.length === 0;
-  const forbidden = isCi ? skips.filter(({ reason }) => !plan.maySkip(name, reason)) : [];
+  const forbidden = isCi
+    ? skips.filter(({ reason }) => !plan.maySkip(name, reason, isNightly))
+    : [];
   counts.passed += of('pass');
   counts.failed += (hasCrashed || isSilent ? 1 : failed) + forbidden.length;
   counts.skipped += skips.length - forbidden.length;
   // The comments are those of test/support/settings.ts.
-  const shortened = lines.flatMap((line) => /^# shortened: (.*)$/.exec(line)?.[1] ?? []);
+  const shortened = lines.flatMap((line) => /^\s*# shortened: (.*)$/.exec(line)?.[1] ?? []);
   const notRun = [...skips.map(({ test, reason }) => `${test}: ${reason}`), ...shortened];
   leftOut.push(...notRun.map((what) => `  ${name}: ${what}`));
   const remarks = lines.flatMap((line) => /^\s*# told: (.*)$/.exec(line)?.[1] ?? []);
@@ -167,8 +215,8 @@ function failures(lines) {
  * Runs a script with Node, and returns its exit code and the lines of its output. The script gets a session of its own, because Linux
  * divides the processors among sessions first. Otherwise one busy test file starves the threads of low priority in another one's servers.
  */
-function run(args) {
-  const env = { ...inherited, ...noTelemetry, TAP_TIMEOUT: '300' };
+function run(args, environment) {
+  const env = { ...inherited, ...noTelemetry, ...environment, TAP_TIMEOUT: '300' };
   const stdio = ['ignore', 'pipe', 'pipe'];
   const child = spawn(process.execPath, args, { cwd: root, stdio, env, detached: true });
   running.add(child);
@@ -177,11 +225,15 @@ function run(args) {
   for (const stream of [child.stdout, child.stderr]) {
     createInterface({ input: stream }).on('line', (line) => lines.push(line));
   }
+  let cpuSeconds = 0;
+  child.on('exit', () => {
+    cpuSeconds = childCpuSeconds();
+  });
   return new Promise((resolve) => {
     child.on('close', (code) => {
       clearTimeout(timer);
       running.delete(child);
-      resolve({ code, lines });
+      resolve({ code, lines, cpuSeconds });
     });
   });
 }

@@ -78,6 +78,38 @@ const filesThatRunAlone = [
   'cluster/raft-thread/raft-thread',
 ];
 
+/** Files that only `.ci/nightly` runs, unless a person names them. */
+const nightlyFiles: string[] = [];
+
+/**
+ * Folders whose short files run one after another in a single process, so that modules are loaded and
+ * SQLite is compiled only once for all of them.
+ */
+const sharedFolders = [
+  'gateway/',
+  'storage/',
+  'sql/',
+  'raft/',
+  'vfs/',
+  'changes/',
+  'cluster/',
+  'base/',
+  'protocol/',
+];
+
+/** Files of the shared folders that change or measure their whole process, and so need their own. */
+const filesWithOwnProcess: string[] = [];
+
+/** Files that may download packages, and so may need the certificates in NODE_EXTRA_CA_CERTS. */
+const filesThatDownload = [
+  'interop/',
+  'packaging/',
+  'docs/',
+  'multi-server/node-releases',
+  'multi-server/rolling-upgrade',
+  'security/access/tokens',
+];
+
 /** The tests that CI may skip: the file, and the reason that the test gives. Any other skip fails the run. */
 const allowedSkips: readonly (readonly [file: string, reason: string])[] = [
   ['packaging/container', 'takes minutes: runs with IMAGE_BUILDS=1'],
@@ -90,6 +122,10 @@ export const plannedPaths = [
   ...longFiles,
   ...shortFiles,
   ...filesThatRunAlone,
+  ...nightlyFiles,
+  ...sharedFolders,
+  ...filesWithOwnProcess,
+  ...filesThatDownload,
   ...allowedSkips.map(([file]) => file),
 ];
 
@@ -98,23 +134,54 @@ export function names(entry: string, file: string): boolean {
   return entry.endsWith('/') ? file.startsWith(`test/${entry}`) : file === `test/${entry}.test.ts`;
 }
 
-/** Files with a lower rank begin earlier. */
-export function rank(file: string): number {
-  const index = longFiles.findIndex((entry) => names(entry, file));
-  return index < 0 ? longFiles.length : index;
+function isIn(table: readonly string[], file: string): boolean {
+  return table.some((entry) => names(entry, file));
+}
+
+/** Tasks with a lower rank begin earlier. `name` is a file, a shared folder or the name of a check. */
+export function rank(name: string): number {
+  const order = [...longFiles, ...sharedFolders.map((folder) => `test/${folder}`), 'types'];
+  const index = order.findIndex((entry) => entry === name || names(entry, name));
+  return index < 0 ? order.length : index;
 }
 
 /** Whether a run without CI leaves the file out. */
 export function isLong(file: string): boolean {
-  return rank(file) < longFiles.length && !shortFiles.some((entry) => names(entry, file));
+  return isNightlyOnly(file) || (isIn(longFiles, file) && !isIn(shortFiles, file));
+}
+
+/** Whether `.ci/run` leaves the file to `.ci/nightly`. */
+export function isNightlyOnly(file: string): boolean {
+  return isIn(nightlyFiles, file);
+}
+
+/** Whether `.ci/nightly` runs the file, which it also does when `source` has a test or an amount for it. */
+export function runsNightly(file: string, source: string): boolean {
+  return isNightlyOnly(file) || /\bnightly(Only\b|: )/.test(source);
+}
+
+/** The folder whose files share a process with this one. Undefined when the file has its own. */
+export function sharedFolder(file: string): string | undefined {
+  if (isLong(file) || runsAlone(file) || isIn(filesWithOwnProcess, file)) return undefined;
+  const folder = sharedFolders.find((entry) => names(entry, file));
+  return folder && `test/${folder}`;
 }
 
 /** Whether no other file may run beside this one. */
 export function runsAlone(file: string): boolean {
-  return filesThatRunAlone.some((entry) => names(entry, file));
+  return isIn(filesThatRunAlone, file);
 }
 
+/** Whether the file may download packages. */
+export function downloads(file: string): boolean {
+  return isIn(filesThatDownload, file);
+}
+
+/** The reason for which `.ci/run` skips a test that `.ci/nightly` runs. */
+export const LEFT_TO_NIGHTLY = 'runs in .ci/nightly';
+
 /** Whether CI accepts that a test of the file is skipped for this reason. */
-export function maySkip(file: string, reason: string): boolean {
+export function maySkip(file: string, reason: string, isNightly: boolean): boolean {
+  if (reason === LEFT_TO_NIGHTLY) return !isNightly;
   return allowedSkips.some(([entry, allowed]) => names(entry, file) && reason === allowed);
 }

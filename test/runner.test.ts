@@ -28,7 +28,7 @@ t.test('a file that would pass the second time fails the run', async (t) => {
     writeFileSync(mark, '');`;
   const { status, total, log } = await run(t, body, '1');
   t.strictSame([status, total], [1, '0 passed, 1 failed']);
-  t.match(log, /# Times\n +\d+\.\d s {2}.*one\.test\.mjs/);
+  t.match(log, /# Times.*\n( +\d+\.\d s){2} {2}.*one\.test\.mjs/);
 });
 
 t.test('a skip counts as a skip, and fails CI unless it is listed', async (t) => {

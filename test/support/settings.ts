@@ -1,7 +1,9 @@
 /**
- * How much of the long tests runs. `npm test` should take a person about five minutes on two processors. Where the variable CI is set,
- * every test runs in full. test/plan.ts decides the same for whole files. At its end `npm test` prints what did not run.
+ * How much of the long tests runs. `npm test` should take at most three minutes on two CPUs, and
+ * `.ci/run`, which sets CI, at most thirty. `.ci/nightly` also sets NIGHTLY and has no time limit.
+ * test/plan.ts decides the same for whole files.
  */
+import { LEFT_TO_NIGHTLY } from '../plan.ts';
 
 /** Tests read the environment only here. */
 function setting(name: string): string | undefined {
@@ -10,14 +12,19 @@ function setting(name: string): string | undefined {
 }
 
 const runsInFull = Boolean(setting('CI'));
+const isNightly = runsInFull && Boolean(setting('NIGHTLY'));
 
 /** Options of a test that runs only where CI is set. */
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
 
-/** An amount with two defaults: `full` where CI is set, `short` for a person. */
+/** Options of a test that only `.ci/nightly` runs. */
+export const nightlyOnly = { skip: isNightly ? false : LEFT_TO_NIGHTLY };
+
+/** The defaults of an amount: `short` for a person, `full` in CI, and optionally more at night. */
 export interface Amount {
   readonly short: number;
   readonly full: number;
+  readonly nightly?: number;
 }
 
 /** The text in an environment variable, for example the path of another program; `otherwise` when it is not set. */
@@ -34,9 +41,11 @@ export function numberSetting(name: string, otherwise: number | Amount): number 
 
 function defaultOf(name: string, otherwise: number | Amount): number {
   if (typeof otherwise === 'number') return otherwise;
-  const { short, full } = otherwise;
-  if (runsInFull) return full;
+  const { short, full, nightly = full } = otherwise;
+  if (isNightly) return nightly;
+  const amount = runsInFull ? full : short;
   // The test runner reads this comment of the report.
-  process.stdout.write(`# shortened: ${name}=${short} instead of ${full}\n`);
-  return short;
+  if (amount < nightly)
+    process.stdout.write(`# shortened: ${name}=${amount} instead of ${nightly}\n`);
+  return amount;
 }

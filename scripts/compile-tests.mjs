@@ -1,0 +1,144 @@
+/**
+ * Compiles the tests, and all the TypeScript that they can import, into a parallel tree of
+ * JavaScript files. Node then runs a test without a loader, which would cost each process and each
+ * thread about a second. A file is compiled again only when its content changes.
+ *
+ * In a compiled file, `import.meta.url`, `dirname` and `filename` still refer to the source file.
+ */
+import { createHash } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { build, transform, version } from 'esbuild';
+
+const root = fileURLToPath(new URL('..', import.meta.url));
+const sourceFolders = ['src', 'packages', 'test', 'scripts', 'bench'];
+const ignoredFolders = ['node_modules', 'dist', 'fixtures'];
+
+/** The compiled tree lies below node_modules, so that its files find the installed packages. */
+const compiledRoot = join(root, 'node_modules/.cache/compiled');
+const manifestPath = join(compiledRoot, 'manifest.json');
+
+/** tap leaves the frames of `node_modules/@tapjs` out of stack traces, so its bundle goes there. */
+export const tapBundle = join(compiledRoot, 'node_modules/@tapjs/bundle.mjs');
+
+/** Returns the compiled file for `path`, which is relative to the repository, or else `path`. */
+export function compiledPath(path, tree = compiledRoot) {
+  const isCompiled = path.endsWith('.ts') && sourceFolders.includes(path.split('/')[0]);
+  return isCompiled ? join(tree, path.replace(/\.ts$/, '.mjs')) : path;
+}
+
+/** Brings the compiled tree up to date. */
+export async function compileTests() {
+  const known = existsSync(manifestPath) ? JSON.parse(readFileSync(manifestPath, 'utf8')) : {};
+  const compiler = digest(root, version, readFileSync(import.meta.filename));
+  const current = { tap: digest(compiler, readFileSync(join(root, 'package-lock.json'))) };
+  const jobs = current.tap === known.tap ? [] : [bundleTap()];
+  for (const path of sourceFolders.flatMap(sourcesIn)) {
+    const source = readFileSync(join(root, path), 'utf8');
+    current[path] = digest(compiler, source);
+    if (current[path] !== known[path]) jobs.push(compileFile(path, source));
+  }
+  const removed = Object.keys(known).filter((path) => current[path] === undefined);
+  if (jobs.length + removed.length === 0) return;
+  // If this run fails halfway, the old manifest no longer describes the tree.
+  const unchanged = Object.entries(known).filter(([path, hash]) => current[path] === hash);
+  replaceFile(manifestPath, JSON.stringify(Object.fromEntries(unchanged)));
+  for (const path of removed) rmSync(compiledPath(path), { force: true });
+  await Promise.all(jobs);
+  replaceFile(manifestPath, JSON.stringify(current));
+}
+
+/** Compiles `source` as the content of the file at `path`, and writes the result into `tree`. */
+async function compileFile(path, source, tree = compiledRoot) {
+  const file = join(root, path);
+  const { code } = await transform(source, {
+    loader: 'ts',
+    format: 'esm',
+    target: 'node20.19',
+    sourcefile: file,
+    sourcemap: 'inline',
+    sourcesContent: false,
+    tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: true } },
+    define: {
+      'import.meta.url': JSON.stringify(pathToFileURL(file)),
+      'import.meta.dirname': JSON.stringify(dirname(file)),
+      'import.meta.filename': JSON.stringify(file),
+    },
+  }).catch((error) => {
+    // A syntax error should fail only the tests that import this file.
+    return { code: `throw new SyntaxError(${JSON.stringify(error.message)});` };
+  });
+  replaceFile(compiledPath(path, tree), withCompiledImports(code, file));
+}
+
+/** Points the imports and the worker threads of a compiled file at other compiled files. */
+function withCompiledImports(code, file) {
+  const target = (specifier) => {
+    if (specifier === 'tap') return pathToFileURL(tapBundle).href;
+    if (!specifier.startsWith('.')) return specifier;
+    if (specifier.endsWith('.ts')) return specifier.replace(/\.ts$/, '.mjs');
+    return new URL(specifier, pathToFileURL(file)).href;
+  };
+  // esbuild starts each import statement on a new line and uses double quotes, whereas the programs
+  // that tests embed in template literals use single quotes.
+  const imports = /(^(?:import|export|\})(?: .*)? from |^import |\bimport\()"([^"]+)"/gm;
+  return code
+    .replace(imports, (_, start, specifier) => `${start}"${target(specifier)}"`)
+    .replace(/"(\.[./\w-]*(?:-worker|\/amazon))\.ts"/g, 'import.meta.resolve("$1.mjs")');
+}
+
+/**
+ * Bundles tap, whose many modules take longer to load than most tests take to run. The default export
+ * is a variable, so that files in a shared process can each get a test of their own as `t`.
+ */
+async function bundleTap() {
+  const contents = `
+    import root from 'tap';
+    export * from 'tap';
+    let current = root;
+    export { current as default };
+    export function setDefaultTest(test) { current = test; }`;
+  const { outputFiles } = await build({
+    absWorkingDir: root,
+    stdin: { contents, resolveDir: root },
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    write: false,
+    banner: {
+      js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",
+    },
+  });
+  replaceFile(tapBundle, outputFiles[0].contents);
+}
+
+function sourcesIn(folder) {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory()) return ignoredFolders.includes(entry.name) ? [] : sourcesIn(path);
+    return path.endsWith('.ts') && !path.endsWith('.d.ts') ? [path] : [];
+  });
+}
+
+/** Replaces a file atomically, because the tests of another run may be reading it. */
+function replaceFile(path, content) {
+  mkdirSync(dirname(path), { recursive: true });
+  const temporary = `${path}.${process.pid}`;
+  writeFileSync(temporary, content);
+  renameSync(temporary, path);
+}
+
+function digest(...parts) {
+  const hash = createHash('sha1');
+  for (const part of parts) hash.update(part).update('\0');
+  return hash.digest('base64');
+}

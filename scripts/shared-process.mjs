@@ -1,0 +1,28 @@
+/**
+ * Runs several test files in this process, one after another. Each file becomes a subtest, which is
+ * what the file gets when it imports `t` from tap.
+ *
+ * Usage, after the tests are compiled: node scripts/shared-process.mjs FILE...
+ */
+import { pathToFileURL } from 'node:url';
+import { compiledPath, tapBundle } from './compile-tests.mjs';
+
+const FILE_TIMEOUT_MS = 300_000;
+
+// Some tests read a seed from the arguments, and tap names its temporary folders after them.
+const files = process.argv.splice(2);
+const { t, setDefaultTest } = await import(pathToFileURL(tapBundle).href);
+
+t.setTimeout(0);
+for (const file of files) {
+  const cpuBefore = process.cpuUsage();
+  let test;
+  await t.test(file, { timeout: FILE_TIMEOUT_MS }, async (subtest) => {
+    test = subtest;
+    setDefaultTest(test);
+    await import(pathToFileURL(compiledPath(file)).href);
+  });
+  if (test.count === 0) t.fail(`${file} has reported no test`);
+  const { user, system } = process.cpuUsage(cpuBefore);
+  t.comment(`time of ${file}: ${((user + system) / 1e6).toFixed(1)} s of CPU`);
+}
