@@ -89,6 +89,11 @@ type With<K extends SnapshotRow['kind']> = Omit<Extract<SnapshotRow, { kind: K }
 export type PageHashes = With<'pageHashes'>;
 /** The follower says which of them it lacks. */
 export type LackingPages = With<'lackingPages'>;
+/**
+ * A `lackingPages` with this number in `offer` is a keepalive. No real offer has the number, so
+ * older leaders ignore the message.
+ */
+export const keepaliveOffer = 0;
 /** The pages that the follower lacks. */
 export type PageContents = With<'pageContents'>;
 /** Everything was sent. */

@@ -102,6 +102,8 @@ export function describeEvent(event: Event): string {
       return `snapshot ${event.whole ? 'shipped' : 'not shipped'} to ${event.to}`;
     case 'snapshotArriving':
       return `snapshot arriving from ${event.from.id} term=${event.term}`;
+    case 'snapshotKeepalive':
+      return `snapshot keepalive from ${event.peer} term=${event.term}`;
     case 'entriesRead':
       return `read ${describeEntries(event.entries)} for ${event.to}`;
     case 'disconnected':
@@ -164,7 +166,13 @@ export function describeDecisions(event: Event, effects: Effects): string[] {
 }
 
 /** Events that are not in the trace of decisions. They are too frequent, or traced-ports.ts writes a line for them. */
-const hiddenEvents: readonly Event['type'][] = ['tick', 'receive', 'persisted', 'snapshotArriving'];
+const hiddenEvents: readonly Event['type'][] = [
+  'tick',
+  'receive',
+  'persisted',
+  'snapshotArriving',
+  'snapshotKeepalive',
+];
 
 function describePlaces(entries: readonly Entry[]): string {
   return named('entry', 'entries', entries.map(describePlace));

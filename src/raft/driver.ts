@@ -147,6 +147,10 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'snapshotArriving', from, term });
   }
 
+  snapshotKeepalive(peer: ServerId, term: Term): void {
+    this.#handle({ type: 'snapshotKeepalive', peer, term });
+  }
+
   /** Files of the log or a snapshot are damaged: a new snapshot takes their place as soon as possible. */
   filesDamaged(): void {
     this.#handle({ type: 'filesDamaged' });

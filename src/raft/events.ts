@@ -103,6 +103,11 @@ export type Event =
    */
   | { readonly type: 'snapshotArriving'; readonly from: Sender; readonly term: Term }
   /**
+   * A follower reports that it is still receiving or storing the snapshot that this server sent in
+   * `term`. It cannot answer heartbeats meanwhile, because they are queued behind the snapshot.
+   */
+  | { readonly type: 'snapshotKeepalive'; readonly peer: ServerId; readonly term: Term }
+  /**
    * The entries of `Effects.readEntries` are in memory again. There are none when the disk does not have them any more, or cannot read
    * them.
    */

@@ -14,6 +14,7 @@ import { Progress } from './progress.ts';
 import { reachedByVoters } from './quorum.ts';
 import { appendBarrier } from './replication.ts';
 import { Rounds } from './rounds.ts';
+import { lastAliveAt } from './snapshots.ts';
 import type { Index, Instant, ServerId } from './types.ts';
 
 /**
@@ -73,7 +74,7 @@ export function trackMembers(core: Core, leader: Leader): void {
  */
 export function checkQuorum(core: Core, leader: Leader): boolean {
   const ends = { own: forever, missing: never };
-  const since = reachedByVoters(core, leader, ({ heardAt }) => heardAt, ends) as Instant;
+  const since = reachedByVoters(core, leader, (one) => lastAliveAt(core, one), ends) as Instant;
   if (core.now < after(since, core.options.electionTimeoutMs)) return true;
   becomeFollower(core, currentTerm(core), undefined);
   return false;

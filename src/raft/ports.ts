@@ -103,6 +103,7 @@ export interface TransportEvents {
   disconnected(peer: Sender['id']): void;
   unreachable(peer: Sender['id']): void;
   snapshotArriving(from: Sender, term: Term): void;
+  snapshotKeepalive(peer: Sender['id'], term: Term): void;
 }
 
 /**

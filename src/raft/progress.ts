@@ -43,6 +43,11 @@ export class Progress {
   lacksSpace = false;
   /** The answers of the follower have round numbers. Those of C servers have none. */
   echoes = false;
+  /**
+   * The follower's answers had round numbers, but the last one had none. A C server may have taken
+   * its place during this term.
+   */
+  #hasStoppedEchoing = false;
   /** In `probe`: the last entry of the message that waits for an answer; undefined if no message waits. */
   probeEnd: Index | undefined;
   /** How many messages the follower has refused one after the other. With each, the leader goes back further in the log. */
@@ -55,6 +60,8 @@ export class Progress {
   /** In `snapshot`: the last entry that the snapshot covers, and until when the leader waits for the answer. */
   snapshotIndex = 0 as Index;
   snapshotDeadline = never;
+  /** In `snapshot`: the follower sends keepalives. C servers and releases before 0.3.0 do not. */
+  sendsKeepalives = false;
   /**
    * When the last snapshot for the follower had left; Infinity while it leaves. Undefined: the follower got none, or has caught up since
    * (`neededFrom` in snapshots.ts).
@@ -148,10 +155,12 @@ export class Progress {
     this.#forgetInflight();
   }
 
-  becomeSnapshot(index: Index, deadline: Instant): void {
+  /** There is no deadline while the snapshot is being sent: the link has its own timeouts. */
+  becomeSnapshot(index: Index): void {
     this.state = 'snapshot';
     this.snapshotIndex = index;
-    this.snapshotDeadline = deadline;
+    this.snapshotDeadline = Number.POSITIVE_INFINITY as Instant;
+    this.sendsKeepalives = false;
     this.shippedAt = Number.POSITIVE_INFINITY as Instant;
     this.probeEnd = undefined;
     this.#forgetInflight();
@@ -227,7 +236,7 @@ export class Progress {
    * in reads.ts). A lost message counts as unanswered for the rest of the term, also when the follower is well again.
    */
   get isBeyondCounting(): boolean {
-    return !this.echoes && (this.#probe?.ahead ?? 0) >= maxBurst;
+    return this.echoes ? this.#hasStoppedEchoing : (this.#probe?.ahead ?? 0) >= maxBurst;
   }
 
   /**
@@ -244,14 +253,14 @@ export class Progress {
     this.heardAt = now;
     this.reachable = true;
     this.#unanswered = Math.max(0, this.#unanswered - 1);
+    this.#hasStoppedEchoing = this.echoes && round === 0;
     if (round > 0) {
       this.echoes = true;
       this.#contact(round, rounds);
       return;
     }
-    if (this.echoes) return;
     this.#contact(rounds.newestBefore(holds), rounds);
-    if (this.#probe === undefined) return;
+    if (this.echoes || this.#probe === undefined) return;
     if (this.#probe.ahead > 0) {
       this.#probe.ahead--;
       return;

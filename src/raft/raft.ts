@@ -49,6 +49,7 @@ import {
 import {
   expireSnapshots,
   neededFrom,
+  onSnapshotKeepalive,
   onSnapshotShipped,
   onSnapshotTaken,
   takeWhenDue,
@@ -289,6 +290,9 @@ function handle(core: Core, event: Event): void {
     case 'snapshotArriving':
       if (core.contradiction === undefined && isCredible(core, event.term))
         onSnapshotArriving(core, event.from, event.term);
+      return;
+    case 'snapshotKeepalive':
+      onSnapshotKeepalive(core, event.peer, event.term);
       return;
     case 'entriesRead':
       onEntriesRead(core, event);

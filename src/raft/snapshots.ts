@@ -1,6 +1,6 @@
 import { after, type Core, currentTerm, type Leader } from './core.ts';
 import type { Progress } from './progress.ts';
-import type { Index, Server, ServerId, SnapshotMeta } from './types.ts';
+import type { Index, Instant, Server, ServerId, SnapshotMeta, Term } from './types.ts';
 
 /**
  * The next snapshot waits until the log has grown by this share of the last snapshot. Each snapshot writes all
@@ -122,7 +122,7 @@ export function shipSnapshot(
   const silentSince = after(progress.heardAt, options.electionTimeoutMs);
   if (meta === undefined || core.now >= silentSince || !progress.reachable) return false;
   if (!outbox.shipSnapshot(server, currentTerm(core), meta)) return false;
-  progress.becomeSnapshot(meta.index, after(core.now, options.snapshotTimeoutMs));
+  progress.becomeSnapshot(meta.index);
   progress.sent(core.now, leader.rounds.current);
   return true;
 }
@@ -138,6 +138,31 @@ export function onSnapshotShipped(core: Core, to: ServerId, whole: boolean): voi
   if (progress.state !== 'snapshot') return;
   if (whole) progress.snapshotDeadline = after(core.now, core.options.snapshotTimeoutMs);
   else progress.snapshotDeadline = core.now;
+}
+
+/**
+ * Counts a keepalive as an answer for the quorum check, and gives the follower more time to store
+ * the snapshot. It names no round, so it does not extend the lease or confirm a read.
+ */
+export function onSnapshotKeepalive(core: Core, peer: ServerId, term: Term): void {
+  const progress = core.state.kind === 'leader' ? core.state.progress.get(peer) : undefined;
+  if (progress?.state !== 'snapshot' || term !== currentTerm(core)) return;
+  progress.heardAt = core.now;
+  progress.sendsKeepalives = true;
+  // A transfer that has failed is not waited for.
+  if (progress.shippedAt === undefined) return;
+  const deadline = after(core.now, core.options.snapshotTimeoutMs);
+  if (deadline > progress.snapshotDeadline) progress.snapshotDeadline = deadline;
+}
+
+/**
+ * When a follower was last known to be alive, for the quorum check. A follower without keepalives
+ * is silent during a transfer, so it counts as alive until the transfer fails or times out. If the
+ * leader stepped down instead, it would abort the very transfer that restores its quorum.
+ */
+export function lastAliveAt({ now }: Core, progress: Progress): Instant {
+  const { heardAt, sendsKeepalives, snapshotDeadline, state } = progress;
+  return state === 'snapshot' && !sendsKeepalives && now < snapshotDeadline ? now : heardAt;
 }
 
 /** Stops waiting for followers that have not answered a snapshot in time. The next heartbeat asks which entries they have. */

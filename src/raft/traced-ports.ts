@@ -44,6 +44,7 @@ export function tracedEvents(events: TransportEvents, { peers }: Trace): Transpo
       events.unreachable(peer);
     },
     snapshotArriving: (from, term) => events.snapshotArriving(from, term),
+    snapshotKeepalive: (peer, term) => events.snapshotKeepalive(peer, term),
   };
 }
 

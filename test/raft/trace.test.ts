@@ -79,6 +79,7 @@ function fakePorts(lines: string[]) {
     disconnected: () => {},
     unreachable: () => {},
     snapshotArriving: () => {},
+    snapshotKeepalive: () => {},
   };
   return { store, transport, events, data, finish: () => finish() };
 }

@@ -39,6 +39,7 @@ const slowestClock = 0.94;
 /** Clients that read from servers that follow. Some of them accept old data. */
 export class FollowerReaders {
   readonly #deps: FollowerReadersDependencies;
+  #stopped = false;
 
   constructor(deps: FollowerReadersDependencies) {
     this.#deps = deps;
@@ -48,7 +49,12 @@ export class FollowerReaders {
     for (let reader = 0; reader < readers; reader++) this.#think();
   }
 
+  stop(): void {
+    this.#stopped = true;
+  }
+
   #think(): void {
+    if (this.#stopped) return;
     const { clock, hosts, random } = this.#deps;
     clock.after(random.int(0, maxThinkMs), () => {
       const host = hosts[random.int(0, hosts.length - 1)] as Host<RegisterMachine>;

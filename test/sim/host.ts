@@ -75,6 +75,11 @@ export class Host<S extends Service = Service> {
   /** Of the thread that serves clients: the same one, or one of its own. */
   readonly mainClock: HostClock;
   readonly disk: FaultyDisk;
+  /**
+   * Its peers see it as a C server: answers without rounds, whole snapshots, and no keepalives. Set
+   * it only while this server is down.
+   */
+  isPlain = false;
   readonly #deps: HostDependencies<S>;
   readonly #watch: Watch;
   #life: Life<S> | undefined;

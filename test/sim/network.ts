@@ -31,6 +31,8 @@ export interface Network {
   breakLink(from: ServerId, to: ServerId): void;
   /** From now on everything arrives soon. */
   calm(): void;
+  /** Limits the bandwidth of every connection. Only networks that carry bytes can do this. */
+  throttle?(bytesPerMs: number): void;
 }
 
 /** How a network treats what is sent. Shares are percentages, times milliseconds. */

@@ -2,6 +2,7 @@ import type { PlantedBug } from './planted-bug.ts';
 import { clientBugs } from './planted-client-bugs.ts';
 import { concurrentBugs } from './planted-concurrent-bugs.ts';
 import { formingBugs } from './planted-forming-bugs.ts';
+import { livenessBugs } from './planted-liveness-bugs.ts';
 import { raftBugs } from './planted-raft-bugs.ts';
 import { sqlBugs } from './planted-sql-bugs.ts';
 import { storageBugs } from './planted-storage-bugs.ts';
@@ -11,6 +12,7 @@ import { threadBugs } from './planted-thread-bugs.ts';
 export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   ...storageBugs,
   ...raftBugs,
+  ...livenessBugs,
   ...sqlBugs,
   ...threadBugs,
   ...formingBugs,

@@ -33,6 +33,9 @@ type Answer =
 /** The longest delay of a request or an answer. */
 const maxDelayMs = 5;
 
+/** The pause before `insist` tries again. */
+const retryMs = 10;
+
 /** The longest pause of a client after all faults have ended. More clients pause longer, so that followers can catch up. */
 export function calmThinkMs(clients: number): number {
   return 150 * clients;
@@ -49,6 +52,7 @@ export class RegisterClients implements Clients {
   readonly #acknowledgedIndex: () => number;
   readonly #followerReaders: FollowerReaders | undefined;
   #calm = false;
+  #stopped = false;
 
   /** @param followerReads the random source of clients that read from any server. Undefined: there are none */
   constructor(
@@ -95,6 +99,21 @@ export class RegisterClients implements Clients {
     this.#calm = true;
   }
 
+  /** From now on the only operations are those of `insist`. */
+  stop(): void {
+    this.#stopped = true;
+    this.#followerReaders?.stop();
+  }
+
+  /** Repeats an operation on one server after the other, and calls `done` when it has succeeded. */
+  insist(kind: 'read' | 'write', done: () => void): void {
+    const leaders = this.#hosts.filter(({ life }) => life?.service.leadingTerm !== undefined);
+    const host = leaders[this.#random.int(0, Math.max(0, leaders.length - 1))];
+    const retry = () => this.#clock.after(retryMs, () => this.insist(kind, done));
+    if (host === undefined) retry();
+    else this.#attempt(host, kind, 0, (answer) => (answer.kind === 'done' ? done() : retry()));
+  }
+
   check(): string | undefined {
     const leader = this.#hosts.find(({ life }) => life?.service.leadingTerm !== undefined);
     for (let register = 0; register < this.#options.registers; register++) {
@@ -109,6 +128,7 @@ export class RegisterClients implements Clients {
     const { clients } = this.#options;
     const maxThinkMs = this.#calm ? calmThinkMs(clients) : this.#options.maxThinkMs;
     this.#clock.after(this.#random.int(0, maxThinkMs * 10) / 10, () => {
+      if (this.#stopped) return;
       const isLoyal = this.#calm || this.#random.int(0, 99) < this.#options.loyalPercent;
       this.#operate((isLoyal ? this.#hostOf(leader) : undefined) ?? this.#anyHost());
     });
@@ -118,15 +138,26 @@ export class RegisterClients implements Clients {
     const register = this.#random.int(0, this.#options.registers - 1);
     const readPercent = this.#calm ? 30 : this.#options.readPercent;
     const isRead = this.#random.int(0, 99) < readPercent;
-    const begun = this.#histories.begin(isRead ? 'read' : 'write', register, this.#clock.now());
+    this.#attempt(host, isRead ? 'read' : 'write', register, (answer) => {
+      const leader = answer.kind === 'refused' ? answer.leader : undefined;
+      this.#think(answer.kind === 'done' ? host.id : leader);
+    });
+  }
+
+  #attempt(
+    host: Host<RegisterMachine>,
+    kind: 'read' | 'write',
+    register: number,
+    ended: (answer: Answer) => void,
+  ): void {
+    const begun = this.#histories.begin(kind, register, this.#clock.now());
     let over = false;
     const end = (answer: Answer) => {
       if (over) return;
       over = true;
       if (answer.kind === 'done') this.#histories.end(begun, this.#clock.now(), answer.value);
       if (answer.kind === 'refused') this.#histories.forget(begun);
-      const leader = answer.kind === 'refused' ? answer.leader : undefined;
-      this.#think(answer.kind === 'done' ? host.id : leader);
+      ended(answer);
     };
     this.#clock.after(this.#options.timeoutMs, () => end({ kind: 'unknown' }));
     this.#travel(() => this.#ask(host, begun, (answer) => this.#travel(() => end(answer))));
@@ -151,7 +182,7 @@ export class RegisterClients implements Clients {
       } else if (service.transferring) {
         answer(refused);
       } else {
-        const words = this.#random.int(0, this.#options.maxWords);
+        const words = this.#stopped ? 0 : this.#random.int(0, this.#options.maxWords);
         service.write(encodeWrite(register, operation.value ?? 0, words), (outcome) => {
           answer(outcome === 'committed' ? { kind: 'done', value: 0 } : { kind: 'unknown' });
         });

@@ -38,6 +38,7 @@ export class RegisterMachine implements Service {
   #followerReads: FollowerReads | undefined;
   readonly #clock: Clock;
   readonly #askLeader: () => Promise<EntryName>;
+  readonly #paddingBytes: () => number;
   #registers = new Map<number, number>();
   #index = 0;
   #term = 0 as Term;
@@ -46,8 +47,12 @@ export class RegisterMachine implements Service {
   #proposed: Proposed[] = [];
   #held: (readonly Applied[])[] | undefined;
 
-  /** @param askLeader see `ClusterView.newestEntry` */
-  constructor(clock: Clock, askLeader: () => Promise<EntryName>) {
+  /**
+   * @param askLeader see `ClusterView.newestEntry`
+   * @param paddingBytes how much longer than its content the next snapshot is
+   */
+  constructor(clock: Clock, askLeader: () => Promise<EntryName>, paddingBytes: () => number) {
+    this.#paddingBytes = paddingBytes;
     this.#clock = clock;
     this.#askLeader = askLeader;
   }
@@ -165,10 +170,12 @@ export class RegisterMachine implements Service {
     const content = Buffer.from(
       JSON.stringify({ index: this.#index, low, high, registers: [...this.#registers] }),
     );
+    const padding = Buffer.alloc(this.#paddingBytes(), ' ');
     return {
-      sizeBytes: content.length,
+      sizeBytes: content.length + padding.length,
       async *chunks() {
         for (let at = 0; at < content.length; at += 32) yield content.subarray(at, at + 32);
+        if (padding.length > 0) yield padding;
       },
       release: () => {},
     };

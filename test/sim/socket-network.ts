@@ -25,6 +25,8 @@ class SimulatedSocket extends Duplex {
   other: SimulatedSocket | undefined;
   /** When the newest bytes arrive at the other end. */
   arrivesAt = 0;
+  /** When the newest bytes have left this end, if the bandwidth is limited. */
+  sentAt = 0;
   underWayBytes = 0;
   /** The bytes that have not arrived yet, oldest first. */
   readonly underWay: Buffer[] = [];
@@ -68,8 +70,10 @@ export class SocketNetwork implements Network {
   readonly #options: NetworkOptions;
   readonly #log: (id: ServerId, line: () => string) => void;
   readonly #nodes = new Map<string, { readonly host: Host; readonly node: RaftNode }>();
+  readonly #hosts = new Map<ServerId, Host>();
   readonly #sockets = new Set<SimulatedSocket>();
   readonly #paths: Paths;
+  #bytesPerMs = Number.POSITIVE_INFINITY;
 
   constructor(
     clock: VirtualClock,
@@ -108,8 +112,24 @@ export class SocketNetwork implements Network {
         questions: this.#questionsOf(host),
       },
     );
+    this.#answerAsCServers(node);
+    this.#hosts.set(id, host);
     this.#nodes.set(address, { host, node });
     return node;
+  }
+
+  /** Removes the round from the answers of hosts that stand in for C servers. */
+  #answerAsCServers({ driver }: RaftNode): void {
+    const received = driver.received.bind(driver);
+    driver.received = (from, message) => {
+      const isPlain = this.#hosts.get(from.id)?.isPlain === true;
+      const losesRound = isPlain && message.kind === 'appendEntriesResult';
+      received(from, losesRound ? { ...message, round: 0 } : message);
+    };
+  }
+
+  throttle(bytesPerMs: number): void {
+    this.#bytesPerMs = bytesPerMs;
   }
 
   died(host: Host, how: 'power cut' | 'kill'): void {
@@ -212,7 +232,8 @@ export class SocketNetwork implements Network {
       server.off('data', adopt);
       server.pause();
       const node = this.#nodes.get(server.host.address)?.node;
-      node?.adopt(server, { id, address, isWitness, comparesPages: true }, bytes.subarray(taken));
+      const sender = { id, address, isWitness, comparesPages: !from.isPlain };
+      node?.adopt(server, sender, bytes.subarray(taken));
     };
     server.on('data', adopt);
     server.on('error', () => {});
@@ -231,7 +252,8 @@ export class SocketNetwork implements Network {
   #send(from: SimulatedSocket, bytes: Buffer, taken: () => void): void {
     const now = this.#clock.now();
     const to = from.other?.host.id ?? from.host.id;
-    from.arrivesAt = Math.max(from.arrivesAt, now + this.#paths.delayMs(from.host.id, to));
+    from.sentAt = Math.max(from.sentAt, now) + bytes.length / this.#bytesPerMs;
+    from.arrivesAt = Math.max(from.arrivesAt, from.sentAt + this.#paths.delayMs(from.host.id, to));
     from.underWayBytes += bytes.length;
     from.underWay.push(bytes);
     if (from.underWayBytes <= windowBytes) taken();
@@ -300,6 +322,7 @@ function limitsFor(electionTimeoutMs: number): PeerLimits {
     writeTimeoutMs: 4 * electionTimeoutMs,
     silenceTimeoutMs: 3 * electionTimeoutMs,
     restoreTimeoutMs: 10 * electionTimeoutMs,
+    keepaliveMs: electionTimeoutMs / 4,
     askIntervalMs: electionTimeoutMs / 6,
     askTimeoutMs: electionTimeoutMs / 3,
     patienceMs: 3 * electionTimeoutMs,

@@ -15,6 +15,7 @@ import { Nemesis } from './nemesis.ts';
 import type { Network } from './network.ts';
 import { OnceClients } from './once-clients.ts';
 import { Operators } from './operators.ts';
+import { Outage } from './outage.ts';
 import { RegisterClients } from './register-clients.ts';
 import { RegisterMachine } from './register-machine.ts';
 import type { Clients, Service } from './service.ts';
@@ -80,6 +81,7 @@ export class World implements Surroundings {
   readonly #clients: Clients;
   readonly #operators: Operators;
   readonly #nemesis: Nemesis;
+  #outage: Outage | undefined;
   #calm = false;
   #restored = 0;
   #restoreGlobals = (): void => {};
@@ -135,7 +137,25 @@ export class World implements Surroundings {
     }
     const wrong = this.#clients.check() ?? this.#leftFiles();
     if (wrong !== undefined) throw new Violation(wrong);
+    await this.#checkLiveness();
     return this.summary;
+  }
+
+  /** Takes a minority away for good, and checks that the rest serves clients in time. */
+  async #checkLiveness(): Promise<void> {
+    const clients = this.#clients;
+    if (!(clients instanceof RegisterClients)) return;
+    const clock = this.#clock;
+    this.#outage = new Outage({
+      clock,
+      random: this.#fork(),
+      network: this.#network,
+      hosts: this.#hosts,
+      clients,
+      runUntil: (endMs, done) => this.#runUntil(endMs, done, 1),
+      log: (line) => this.trace.add(clock.now(), '-', line),
+    });
+    await this.#outage.run();
   }
 
   /** Ends all processes, and so frees their memory. */
@@ -240,12 +260,13 @@ export class World implements Surroundings {
     if (service !== undefined) this.#checkState(id, service);
   }
 
-  async #runUntil(endMs: number, done: () => boolean): Promise<void> {
+  /** @param askEvery `done` is called after so many events */
+  async #runUntil(endMs: number, done: () => boolean, askEvery = 64): Promise<void> {
     let events = 0;
     await takeTurns(() => {
       if (this.#failure !== undefined) throw this.#failure.error;
       this.#checkLeases();
-      if (++events % 64 === 0 && done()) return false;
+      if (++events % askEvery === 0 && done()) return false;
       return this.#clock.runNext(endMs);
     });
     if (this.#failure !== undefined) throw this.#failure.error;
@@ -318,9 +339,10 @@ export class World implements Surroundings {
 
   #registers(): { hosts: Host[]; clients: Clients } {
     const random = this.#followerReads;
+    const paddingBytes = () => this.#outage?.snapshotPaddingBytes ?? 0;
     const hosts: Host<RegisterMachine>[] = this.#settings.hosts.map((one) => {
       const askLeader = questionToLeader(this.#clock, random ?? this.#random, one.id, () => hosts);
-      return this.#createHost(one, (clock) => new RegisterMachine(clock, askLeader));
+      return this.#createHost(one, (clock) => new RegisterMachine(clock, askLeader, paddingBytes));
     });
     const { clients } = this.#settings;
     const acknowledged = () => this.checkers.acknowledgedIndex;

@@ -77,12 +77,6 @@ export class SnapshotAssembly {
     this.#whole.push(content);
   }
 
-  /** An answer without a meaning. */
-  get signOfLife(): LackingPages {
-    const { offer, term } = this.#offer;
-    return { kind: 'lackingPages', term, offer, chunk: 0, lacking: 0n };
-  }
-
   /** The rest of the snapshot will not arrive. Who reads the content gets `error`. */
   fail(error: Error): void {
     this.#hashes.fail(error);
@@ -97,7 +91,8 @@ export class SnapshotAssembly {
    */
   async *content(own: readonly OwnPages[]): AsyncGenerator<Uint8Array> {
     const isWhole = own.length === 0 || !this.#use.allowed;
-    this.#answer({ ...this.signOfLife, lacking: isWhole ? 1n : 0n });
+    const { offer, term } = this.#offer;
+    this.#answer({ kind: 'lackingPages', term, offer, chunk: 0, lacking: isWhole ? 1n : 0n });
     if (isWhole) {
       const whole = await this.#whole.next();
       if (whole !== undefined) yield* whole;

@@ -108,6 +108,7 @@ export class RaftNode {
           disconnected: (peer) => this.driver.disconnected(peer),
           unreachable: (peer) => this.driver.unreachable(peer),
           snapshotArriving: (from, term) => this.driver.snapshotArriving(from, term),
+          snapshotKeepalive: (peer, term) => this.driver.snapshotKeepalive(peer, term),
         },
         trace,
       ),

@@ -2,14 +2,16 @@ import type { Readable } from 'node:stream';
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import { WireError } from '../../base/errors.ts';
+import type { Term } from '../../base/ids.ts';
 import { PeerFramer, type PeerItem, type SnapshotChunk } from '../../protocol/peer-framer.ts';
-import type {
-  EndSnapshot,
-  InstallSnapshotHeader,
-  LackingPages,
-  OfferSnapshot,
-  PageContents,
-  PageHashes,
+import {
+  type EndSnapshot,
+  type InstallSnapshotHeader,
+  keepaliveOffer,
+  type LackingPages,
+  type OfferSnapshot,
+  type PageContents,
+  type PageHashes,
 } from '../../protocol/snapshot-messages.ts';
 import type { Sender } from '../../raft/events.ts';
 import type { ArrivingContent, RaftStore, TransportEvents } from '../../raft/ports.ts';
@@ -22,7 +24,7 @@ export interface ConnectionDependencies {
   readonly limits: PeerLimits;
   readonly clock: Clock;
   readonly store: Pick<RaftStore, 'receiveSnapshot'>;
-  readonly events: Omit<TransportEvents, 'unreachable' | 'disconnected'> & {
+  readonly events: Omit<TransportEvents, 'unreachable' | 'disconnected' | 'snapshotKeepalive'> & {
     /** The peer lacks pages of the snapshot that this server sends. */
     lacksPages(from: Sender, answer: LackingPages): void;
   };
@@ -42,8 +44,6 @@ interface Installing {
 
 /** `gathering` is called when more than this has arrived of a message. */
 const LONG_BYTES = 1024 * 1024;
-/** How often the leader hears that its snapshot is being stored. */
-const STORING_INTERVAL_MS = 500;
 /** How often Raft hears that a snapshot is still arriving. */
 const ARRIVING_INTERVAL_MS = 50;
 
@@ -108,6 +108,15 @@ export class PeerConnection {
     this.#installing?.assembly?.fail(error);
   }
 
+  /**
+   * Ends a transfer from the leader of an earlier term. That leader may hang without closing its
+   * connection, and the next leader's transfer can reuse the pages only after this one has ended.
+   */
+  abortSnapshotBefore(term: Term): void {
+    if (this.#storing || (this.#installing?.header.term ?? term) >= term) return;
+    this.#end(new Error('its snapshot is from an earlier term'));
+  }
+
   /** How many bytes have arrived of a message that is not complete. */
   get unfinishedBytes(): number {
     return this.#framer.bufferedBytes;
@@ -120,6 +129,8 @@ export class PeerConnection {
 
   #received(chunk: Buffer): void {
     this.#framer.push(chunk);
+    // On a slow link a single message of a snapshot can take longer than an election timeout.
+    this.#arriving(this.#installing);
     this.#goOn();
     if (this.#framer.bufferedBytes > LONG_BYTES) this.#deps.gathering();
   }
@@ -193,7 +204,6 @@ export class PeerConnection {
     if (!last) return;
     this.#storing = true;
     inflow.end();
-    if (installing?.assembly !== undefined) this.#tellStoring(installing.assembly);
   }
 
   #takePages(message: PageHashes | PageContents | EndSnapshot): void {
@@ -204,22 +214,30 @@ export class PeerConnection {
     }
     this.#arriving(this.#installing);
     assembly.receive(message);
-    if (message.kind !== 'endSnapshot') return;
-    this.#storing = true;
-    this.#tellStoring(assembly);
+    if (message.kind === 'endSnapshot') this.#storing = true;
   }
 
-  /** Storing a large snapshot may take minutes. Without a sign of life the leader would close the connection. */
-  #tellStoring(assembly: SnapshotAssembly): void {
+  /**
+   * Tells the leader regularly that this server is busy with its snapshot, which may take minutes
+   * to arrive and to be stored. Otherwise the leader could lose its quorum, or close the link.
+   * Keepalives pause when the bytes stop coming, so that a leader which cannot send steps down.
+   */
+  #sendKeepalives(assembly: SnapshotAssembly, term: Term): void {
     if (this.#over || this.#installing?.assembly !== assembly) return;
-    this.#deps.answer(this.sender, assembly.signOfLife);
-    this.#deps.clock.after(STORING_INTERVAL_MS, () => this.#tellStoring(assembly));
+    const { answer, clock, limits } = this.#deps;
+    const isStalled = this.#mayHandle() && clock.now() - this.#arrivingAt > limits.writeTimeoutMs;
+    if (!isStalled) {
+      const offer = keepaliveOffer;
+      answer(this.sender, { kind: 'lackingPages', term, offer, chunk: 0, lacking: 0n });
+    }
+    clock.after(limits.keepaliveMs, () => this.#sendKeepalives(assembly, term));
   }
 
   #startAssembly(offer: OfferSnapshot): void {
     const { answer, ownPages } = this.#deps;
     const assembly = new SnapshotAssembly(offer, (found) => answer(this.sender, found), ownPages);
     this.#startSnapshot({ header: offer, assembly }, (own) => assembly.content(own));
+    this.#sendKeepalives(assembly, offer.term);
   }
 
   #startSnapshot(installing: Installing, content: ArrivingContent): void {

@@ -22,6 +22,8 @@ export interface PeerLimits {
   readonly silenceTimeoutMs: number;
   /** How long a peer may take to answer after a snapshot, which it has to store and restore first. */
   readonly restoreTimeoutMs: number;
+  /** How often a follower tells the leader that it is still busy with its snapshot. */
+  readonly keepaliveMs: number;
   /** How many bytes may wait for one peer. Further messages are dropped, and Raft hears of it. */
   readonly queuedBytes: number;
   /** How many messages may wait for one peer. Further messages are dropped, and Raft hears of it. */
@@ -63,6 +65,7 @@ export function peerLimits(electionTimeoutMs: number): PeerLimits {
     writeTimeoutMs: 10_000,
     silenceTimeoutMs: Math.max(2 * electionTimeoutMs, 2000),
     restoreTimeoutMs: 60_000,
+    keepaliveMs: Math.min(electionTimeoutMs / 10, 500),
     queuedBytes: 64 * 1024 * 1024,
     queuedMessages: 4096,
     writeBytes: 1024 * 1024,

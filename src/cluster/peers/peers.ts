@@ -6,6 +6,7 @@ import type { ServerId, Term } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Random } from '../../base/random.ts';
 import { connectTo } from '../../native/endpoints.ts';
+import { keepaliveOffer } from '../../protocol/snapshot-messages.ts';
 import type { Outbound, Sender, Transition } from '../../raft/events.ts';
 import type { RaftStore, Transport, TransportEvents } from '../../raft/ports.ts';
 import type { Server, Snapshot } from '../../raft/types.ts';
@@ -165,6 +166,7 @@ export class Peers implements Transport {
     this.#leader = place.leader?.id;
     this.#moved.placeChanged(place);
     this.#admission.placeChanged(place);
+    for (const connection of this.#inbound.values()) connection.abortSnapshotBefore(place.term);
   }
 
   /** Stops reading from all peers until `resumeReading`. Used when too many bytes wait for the disk or for the databases. */
@@ -269,7 +271,8 @@ export class Peers implements Transport {
         lacksPages: (from, answer) => {
           const link = this.#links.get(from.id);
           link?.heard();
-          link?.lacksPages(answer);
+          if (answer.offer === keepaliveOffer) events.snapshotKeepalive(from.id, answer.term);
+          else link?.lacksPages(answer);
         },
       },
       answer: (to, answer) => {

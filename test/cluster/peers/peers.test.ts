@@ -1,7 +1,8 @@
 import { PassThrough } from 'node:stream';
 import t from 'tap';
-import type { ServerId } from '../../../src/base/ids.ts';
+import type { ServerId, Term } from '../../../src/base/ids.ts';
 import { introduction } from '../../../src/cluster/peers/peer-dial.ts';
+import { peerLimits } from '../../../src/cluster/peers/peer-limits.ts';
 import { isForRaft } from '../../../src/raft/messages.ts';
 import {
   adopt,
@@ -317,7 +318,7 @@ t.test('when a connection ends in the middle of a snapshot, the store gets an er
   t.same(world.received, []);
 });
 
-t.test('a server that stores a snapshot for long gives signs of life', async (t) => {
+t.test('a server that receives and stores a snapshot sends keepalives', async (t) => {
   const leader = await listen(t);
   let store: () => void = () => {};
   const world = worldFor(
@@ -336,9 +337,9 @@ t.test('a server that stores a snapshot for long gives signs of life', async (t)
   adopt(world, stream, { id: 2n as ServerId, address: leader.address });
   const { term } = snapshotHeader;
   stream.write(encoded({ ...snapshotHeader, kind: 'offerSnapshot', offer: 7 }));
-  stream.write(encoded({ kind: 'endSnapshot', term, checksum: 0n }));
-  for (let signs = 1; signs <= 3; signs++) {
-    if (signs > 1) world.clock.advance(500);
+  for (let signs = 1; signs <= 6; signs++) {
+    if (signs === 4) stream.write(encoded({ kind: 'endSnapshot', term, checksum: 0n }));
+    if (signs > 1) world.clock.advance(peerLimits(3000).keepaliveMs);
     await until(() => leader.bytes().length > 40 && messagesIn(leader.bytes()).length === signs);
   }
   store();
@@ -349,3 +350,29 @@ t.test('a server that stores a snapshot for long gives signs of life', async (t)
   t.equal(messagesIn(leader.bytes()).length, length, 'then it is silent');
   t.ok(messagesIn(leader.bytes()).every((kind) => kind === 'lackingPages'));
 });
+
+t.test(
+  'a transfer ends with the term of its leader, even if the connection stays open',
+  async (t) => {
+    const leader = await listen(t);
+    const world = worldFor(t, {}, { store: { receiveSnapshot: () => new Promise(() => {}) } });
+    const stream = new PassThrough();
+    adopt(world, stream, { id: 2n as ServerId, address: leader.address });
+    stream.write(encoded({ ...snapshotHeader, kind: 'offerSnapshot', offer: 7 }));
+    await until(() => world.arriving.length > 0);
+    const configuration = {
+      servers: [{ id: 2n as ServerId, address: leader.address, role: 'voter' as const }],
+    };
+    const place = {
+      state: 'follower',
+      leader: undefined,
+      ready: false,
+      transferring: false,
+      configuration,
+    } as const;
+    world.peers.placeChanged({ ...place, term: snapshotHeader.term });
+    t.notOk(stream.destroyed);
+    world.peers.placeChanged({ ...place, term: (snapshotHeader.term + 1) as Term });
+    t.ok(stream.destroyed);
+  },
+);
