@@ -1,5 +1,5 @@
 /** What the tokens of a statement tell about it. Each function looks at the first statement of its text. */
-import type { SqlLexer, SqlText } from './sql-lexer.ts';
+import { SqlLexer, type SqlText } from './sql-lexer.ts';
 import { atFirstToken } from './sql-statements.ts';
 
 /** The first keyword in capitals. Empty when the statement begins with something else. */
@@ -25,26 +25,96 @@ export function mainKeyword(sql: SqlText, offset = 0): string {
 export function onlyReads(sql: SqlText, offset = 0): boolean {
   const keyword = mainKeyword(sql, offset);
   // SQLite applies many settings while it compiles them, also under EXPLAIN.
-  if (keyword === 'EXPLAIN') return !hasKeyword(sql, 'PRAGMA', offset);
+  if (keyword === 'EXPLAIN') return !behindExplain(sql, offset).is('PRAGMA');
   return keyword === 'SELECT' || keyword === 'VALUES';
 }
 
-/** Whether this word stands before the first semicolon, outside of strings, quoted names and comments. @param keyword in capitals */
-export function hasKeyword(sql: SqlText, keyword: string, offset = 0): boolean {
+/** A lexer on the first token of the statement, after any EXPLAIN or EXPLAIN QUERY PLAN. */
+export function behindExplain(sql: SqlText, offset = 0): SqlLexer {
+  const lexer = atFirstToken(sql, offset);
+  if (lexer.is('EXPLAIN') && lexer.next() && lexer.is('QUERY') && lexer.next()) lexer.next();
+  return lexer;
+}
+
+/** The keywords that SQLite never accepts as an unquoted name, as far as we search for them. */
+type ReservedWord = 'AUTOINCREMENT' | 'RETURNING' | 'TO';
+
+/**
+ * Whether this word occurs before the first semicolon, outside of strings, quoted names and
+ * comments. Most keywords can also be names, so this search is only sound for reserved words.
+ */
+export function hasKeyword(sql: SqlText, keyword: ReservedWord, offset = 0): boolean {
   const lexer = atFirstToken(sql, offset);
   do if (lexer.is(keyword)) return true;
   while (nextInStatement(lexer));
   return false;
 }
 
-/** The first tokens, in capitals and without quotes. */
+/** The first tokens without quotes. ASCII letters are in capitals; SQLite folds no others. */
 export function leadingTokens(sql: SqlText, count: number, offset = 0): string[] {
   const lexer = atFirstToken(sql, offset);
   const tokens: string[] = [];
   if (lexer.kind === 'blank') return tokens;
-  do tokens.push(lexer.unquoted().toUpperCase());
+  do tokens.push(lexer.unquoted().replace(/[a-z]+/g, (letters) => letters.toUpperCase()));
   while (tokens.length < count && nextInStatement(lexer));
   return tokens;
+}
+
+/** What the start of a CREATE statement says. */
+export interface Creation {
+  /** The object belongs to the temporary database. */
+  readonly isTemporary: boolean;
+  /** CREATE TABLE … AS SELECT, which runs its query at once. */
+  readonly runsQuery: boolean;
+}
+
+/** Undefined when the statement is not a CREATE. */
+export function creationOf(sql: SqlText, offset = 0): Creation | undefined {
+  const lexer = atFirstToken(sql, offset);
+  const take = (word: string): boolean => lexer.is(word) && lexer.next();
+  if (!take('CREATE')) return undefined;
+  const saysTemporary = take('TEMP') || take('TEMPORARY');
+  if (!take('UNIQUE')) take('VIRTUAL');
+  const isTable = lexer.is('TABLE');
+  lexer.next();
+  if (take('IF') && take('NOT')) take('EXISTS');
+  const firstName = lexer.unquoted();
+  const isQualified = lexer.next() && take('.');
+  if (isQualified) lexer.next();
+  return {
+    isTemporary: saysTemporary || (isQualified && firstName.toLowerCase() === 'temp'),
+    runsQuery: isTable && lexer.is('AS'),
+  };
+}
+
+/**
+ * The functions that the statement calls without arguments, in lower case. A name before any other
+ * parenthesis may be a table, a view or a type, as in `INSERT INTO changes (x)`.
+ */
+export function callsWithoutArguments(sql: SqlText, offset = 0): string[] {
+  const names: string[] = [];
+  const lexer = atFirstToken(sql, offset);
+  let expectsTable = false;
+  let followsDistinct = false;
+  do {
+    const isName = lexer.kind === 'word' || lexer.kind === 'name';
+    if (isName && !expectsTable && hasEmptyList(sql, lexer.end)) {
+      names.push(lexer.unquoted().toLowerCase());
+    }
+    // SQLite accepts `FROM t()` for any table. IS DISTINCT FROM is followed by an expression.
+    expectsTable =
+      (lexer.is('FROM') && !followsDistinct) || lexer.is('JOIN') || lexer.is('IN') || lexer.is('.');
+    followsDistinct = lexer.is('DISTINCT');
+  } while (nextInStatement(lexer));
+  return names;
+}
+
+/** Whether `()` or one of its other spellings, such as `(*)`, comes next. */
+function hasEmptyList(sql: SqlText, offset: number): boolean {
+  const lexer = new SqlLexer(sql, offset);
+  if (!lexer.next() || !lexer.is('(') || !lexer.next()) return false;
+  if (lexer.is('*') || lexer.is('ALL') || lexer.is('DISTINCT')) lexer.next();
+  return lexer.is(')');
 }
 
 export interface Pragma {

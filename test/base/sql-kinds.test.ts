@@ -74,3 +74,13 @@ check('statements have lines', (sql) => [...statementSpans(sql)].map(({ line }) 
 ]);
 
 t.strictSame(statementsOf(';; SELECT 1 ; /* a */ END -- b'), ['SELECT 1 ;', 'END']);
+
+check('EXPLAIN only reads, unless it explains a PRAGMA', onlyReads, [
+  ['EXPLAIN SELECT pragma FROM pragma', true],
+  ['EXPLAIN QUERY PLAN PRAGMA foreign_keys = OFF', false],
+]);
+
+check('savepoint names fold only ASCII letters', transactionControlOf, [
+  ['SAVEPOINT straße', { action: 'savepoint', name: 'STRAßE' }],
+  ['RELEASE é', { action: 'release', name: 'é' }],
+]);

@@ -1,5 +1,8 @@
 import {
-  leadingTokens,
+  behindExplain,
+  callsWithoutArguments,
+  creationOf,
+  hasKeyword,
   mainKeyword,
   onlyReads,
   type Pragma,
@@ -7,7 +10,7 @@ import {
   type TransactionControl,
   transactionControlOf,
 } from '../../../src/base/sql-kinds.ts';
-import { SqlLexer, type SqlText } from '../../../src/base/sql-lexer.ts';
+import type { SqlText } from '../../../src/base/sql-lexer.ts';
 import { databasePragmas } from '../../../src/base/sql-pragmas.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 
@@ -58,39 +61,32 @@ export function effectsOf(statement: SqlText): Effects {
   const keyword = mainKeyword(statement);
   const changesRows = changingRows.has(keyword);
   const isQuery = ['SELECT', 'VALUES', 'EXPLAIN', 'PRAGMA'].includes(keyword);
-  const words = wordsIn(statement);
-  const returnsChanged = changesRows && words.hasReturning;
+  const returnsChanged = changesRows && hasKeyword(statement, 'RETURNING');
+  const creation = creationOf(statement);
+  // Triggers, views and column defaults call their functions later, for other statements.
+  const evaluates =
+    changesRows || keyword === 'SELECT' || keyword === 'VALUES' || creation?.runsQuery === true;
   return {
     onlyReads: isQuery && onlyReads(statement),
     writes: changesRows || changingSchema.has(keyword),
     returns: isQuery ? 'found' : returnsChanged ? 'changed' : 'none',
     changesRows,
     inserts: inserting.has(keyword),
-    // A trigger or a view calls its functions later, for other statements.
-    counters: keyword === 'CREATE' && !createsTable(statement) ? [] : words.counters,
+    counters: evaluates ? countersIn(statement) : [],
     control: changesRows || isQuery ? undefined : transactionControlOf(statement),
     setting: isQuery ? settingOf(statement) : undefined,
-    temporary: temporaryOf(keyword, statement),
+    temporary: creation?.isTemporary === true ? 'CREATE TEMP' : attachmentOf(keyword),
   };
 }
 
-function wordsIn(statement: SqlText): { hasReturning: boolean; counters: Counter[] } {
-  const found = { hasReturning: false, counters: [] as Counter[] };
-  const lexer = new SqlLexer(statement);
-  let counter: Counter | undefined;
-  while (lexer.next()) {
-    if (counter !== undefined && lexer.is('(')) found.counters.push(counter);
-    counter = lexer.kind === 'word' ? counters.find((name) => lexer.is(name)) : undefined;
-    found.hasReturning ||= lexer.kind === 'word' && lexer.is('RETURNING');
-  }
-  return found;
+function countersIn(statement: SqlText): Counter[] {
+  const calls = callsWithoutArguments(statement);
+  return counters.filter((counter) => calls.includes(counter.toLowerCase()));
 }
 
 function settingOf(statement: SqlText): Effects['setting'] {
   // SQLite applies a setting when it compiles it, also behind EXPLAIN.
-  const lexer = new SqlLexer(statement);
-  while (lexer.next() && (lexer.is('EXPLAIN') || lexer.is('QUERY') || lexer.is('PLAN')));
-  const pragma = pragmaOf(statement, lexer.start);
+  const pragma = pragmaOf(statement, behindExplain(statement).start);
   if (pragma?.argument === undefined || databasePragmas.has(pragma.name)) return undefined;
   // To repeat this one on another connection would write to the database.
   if (pragma.name === 'auto_vacuum') return undefined;
@@ -98,17 +94,6 @@ function settingOf(statement: SqlText): Effects['setting'] {
   return { ...pragma, sql };
 }
 
-/** CREATE VIRTUAL TABLE IF NOT EXISTS temp . */
-const TOKENS_UP_TO_SCHEMA = 8;
-
-function temporaryOf(keyword: string, statement: SqlText): string | undefined {
-  if (keyword === 'ATTACH' || keyword === 'DETACH') return keyword;
-  if (keyword !== 'CREATE') return undefined;
-  const start = leadingTokens(statement, TOKENS_UP_TO_SCHEMA);
-  const isInTemp = start.some((token, at) => token === 'TEMP' && start[at + 1] === '.');
-  return isInTemp || start[1] === 'TEMP' || start[1] === 'TEMPORARY' ? 'CREATE TEMP' : undefined;
-}
-
-function createsTable(statement: SqlText): boolean {
-  return leadingTokens(statement, 3).includes('TABLE');
+function attachmentOf(keyword: string): string | undefined {
+  return keyword === 'ATTACH' || keyword === 'DETACH' ? keyword : undefined;
 }
