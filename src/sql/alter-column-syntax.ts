@@ -23,10 +23,14 @@ export function columnChangeOf(sql: Uint8Array, offset: number): ColumnChange | 
   const table = isQualified ? next() : first;
   if (isQualified) lexer.next();
   if (!lexer.is('ALTER') || !lexer.next()) return undefined;
-  if (lexer.is('COLUMN')) lexer.next();
-  const column = lexer.unquoted();
-  if (!lexer.next() || !lexer.is('TO') || !lexer.next() || lexer.kind === 'semicolon')
-    return undefined;
+  let column = lexer.unquoted();
+  const mayBeKeyword = lexer.is('COLUMN');
+  // In `ALTER column TO …` the word is the name of the column.
+  if (lexer.next() && mayBeKeyword && !lexer.is('TO')) {
+    column = lexer.unquoted();
+    lexer.next();
+  }
+  if (!lexer.is('TO') || !lexer.next() || lexer.kind === 'semicolon') return undefined;
   const { start } = lexer;
   const newName = lexer.unquoted();
   const end = endOfDefinition(lexer);

@@ -1,13 +1,19 @@
 import { DqliteError } from '../base/errors.ts';
 import { hasKeyword } from '../base/sql-kinds.ts';
+import { checkForeignKeys } from './alter-column-foreign-keys.ts';
+import { rewriteRows } from './alter-column-rows.ts';
 import { type ColumnChange, placeOfColumn } from './alter-column-syntax.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { atomically, quotedName, runOwn, sqlError } from './own-sql.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
 /*
- * The definition of a column is replaced in the text of the schema, the way that https://www.sqlite.org/lang_altertable.html
- * describes. SQLite trusts that the rows obey their schema, so each row is written again under the new one, which converts and checks it.
+ * ALTER COLUMN rebuilds the table: it sets the rows aside, replaces the definition while the table
+ * and its indexes are empty, and inserts the rows again. No stored row or index entry outlives the
+ * definition it was written under, and INSERT converts and checks each row.
+ *
+ * https://www.sqlite.org/lang_altertable.html drops the old table and renames a new one. Refilling
+ * the same table instead leaves its indexes, triggers, views and statistics in place.
  */
 
 // https://www.sqlite.org/c3ref/c_dbconfig_defensive.html
@@ -18,14 +24,22 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
   const { core, pointer } = connection;
   const counts = connection.counts();
   const hasForeignKeys = connection.holds('PRAGMA foreign_keys');
-  // The rows keep their meaning, so nothing should act on their update.
+  // The rows keep their meaning, so no cascade or trigger may act on their removal and return.
   core.build.configure(pointer, option.foreignKeys, 0);
   core.build.configure(pointer, option.triggers, 0);
   try {
-    atomically(connection, () => replaceDefinition(connection, change));
+    atomically(connection, () => {
+      const { table, create } = tableOf(connection, change);
+      const changed = changedSchema(connection, table, create, change);
+      rewriteRows(connection, table, () => replaceSchema(connection, table, changed, change));
+      if (hasForeignKeys) checkForeignKeys(connection, table, change.column);
+    });
   } catch (error) {
-    if (error instanceof DqliteError) connection.forgetSchema();
-    throw error;
+    if (!isFailedConstraint(error)) throw error;
+    throw DqliteError.fromSqlite(
+      error.wire,
+      `${error.message}: a row does not fit the new definition of the column, so change the rows first`,
+    );
   } finally {
     if (!core.broken) {
       core.build.configure(pointer, option.foreignKeys, hasForeignKeys ? 1 : 0);
@@ -35,37 +49,27 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
   }
 }
 
-function replaceDefinition(connection: CoreConnection, change: ColumnChange): void {
-  const { table, create } = tableOf(connection, change);
-  const changed = changedSchema(connection, table, create, change);
-  const [name, column] = [`main.${quotedName(table)}`, quotedName(change.column)];
-  const rewrite = `UPDATE OR ABORT ${name} SET ${column} = ${column}`;
+/** Gives an empty table another CREATE TABLE. @throws DqliteError */
+function replaceSchema(
+  connection: CoreConnection,
+  table: string,
+  create: string,
+  { column }: ColumnChange,
+): void {
   const keys = keysOf(connection, table);
-  // Rows from before an ADD COLUMN lack the value, and would show the new default.
-  runOwn(connection, rewrite);
-  runOwn(connection, 'PRAGMA writable_schema=ON');
-  runOwn(
-    connection,
-    "UPDATE main.sqlite_master SET sql = ? WHERE type = 'table' AND name = ?",
-    changed,
-    table,
-  );
-  connection.forgetSchema();
-  if (!hasKeys(connection, table, keys)) throw needsRebuild(change.column);
-  try {
-    // The column may have another collation.
-    runOwn(connection, `REINDEX ${name}`);
-    runOwn(connection, rewrite);
-  } catch (error) {
-    if (!isFailedConstraint(error)) throw error;
-    throw DqliteError.fromSqlite(
-      error.wire,
-      `${error.message}: a row does not fit the new definition of the column, so change the rows first`,
-    );
-  }
-  // Last, because SQLite then forgets the changed schema if the transaction is rolled back.
   const version = runOwn(connection, 'PRAGMA main.schema_version')[0]?.[0];
+  try {
+    runOwn(connection, 'PRAGMA writable_schema=ON');
+    const update = "UPDATE main.sqlite_master SET sql = ? WHERE type = 'table' AND name = ?";
+    runOwn(connection, update, create, table);
+  } finally {
+    // This also restores the client's own setting of writable_schema.
+    if (!connection.core.broken) connection.forgetSchema();
+  }
+  // Setting the version makes SQLite discard its parsed schema at any later rollback. It must come
+  // after forgetSchema, which clears that mark.
   runOwn(connection, `PRAGMA main.schema_version=${Number(version) + 1}`);
+  if (!hasKeys(connection, table, keys)) throw needsRebuild(column);
 }
 
 /** The name of the table as the schema has it, and its CREATE TABLE. @throws DqliteError */
@@ -121,12 +125,12 @@ function changedSchema(
   return changed;
 }
 
-/** Everything in a definition that decides how rows and automatic indexes are stored, as a text. */
+/** The keys, generated columns and automatic indexes of a table, as a text to compare. */
 function keysOf(connection: CoreConnection, table: string): string {
   const columns = "SELECT pk, hidden FROM pragma_table_xinfo(?, 'main')";
-  const indexes = `SELECT list.name, list.origin, info.cid, info.desc, CASE WHEN own.wr THEN upper(info.coll) END
-    FROM pragma_table_list(?1) AS own, pragma_index_list(?1, 'main') AS list, pragma_index_xinfo(list.name, 'main') AS info
-    WHERE own.schema = 'main' AND list.origin <> 'c' ORDER BY list.name, info.seqno`;
+  const indexes = `SELECT list.name, list.origin, info.cid
+    FROM pragma_index_list(?1, 'main') AS list, pragma_index_info(list.name, 'main') AS info
+    WHERE list.origin <> 'c' ORDER BY list.name, info.seqno`;
   return [columns, indexes].map((query) => runOwn(connection, query, table).join(';')).join('\n');
 }
 

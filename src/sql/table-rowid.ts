@@ -26,3 +26,9 @@ export function tableRowid(
   const alias = hasKeyIndex ? undefined : columns.find(({ isKey }) => isKey)?.name;
   return { columns: columns.map(({ name }) => name), alias };
 }
+
+/** A name for the rowid that none of these columns hides. Undefined: they hide all three. */
+export function rowidNameOf(columns: readonly string[]): string | undefined {
+  const taken = columns.map((name) => name.toLowerCase());
+  return ['_rowid_', 'rowid', 'oid'].find((name) => !taken.includes(name));
+}
