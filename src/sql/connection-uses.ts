@@ -38,12 +38,12 @@ const ownFunctions: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * SQL functions that can take long within one step of SQLite's virtual machine, where no progress handler is called: their time
- * grows with the length of their arguments or of their result.
+ * Built-in functions that can take long within one step of SQLite's virtual machine, where no progress handler is called: their time
+ * grows with the length of their arguments or of their result. The functions that we add check the time themselves: see functions/meter.ts.
  */
 const longFunctions: ReadonlySet<string> = new Set(
   `char concat concat_ws format glob group_concat hex instr like lower ltrim printf quote randomblob replace
-  regexp rtrim sha256 soundex string_agg trim unhex upper zeroblob`.split(/\s+/),
+  rtrim string_agg trim unhex upper zeroblob`.split(/\s+/),
 );
 
 /** SQL functions whose result differs from run to run. */

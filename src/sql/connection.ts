@@ -15,7 +15,7 @@ import type { Settings } from './connection-settings.ts';
 import { applySettings, readState, writeState } from './connection-state.ts';
 import { SqliteStatement } from './connection-statement.ts';
 import { ConnectionUses } from './connection-uses.ts';
-import type { ConnectionState, Counts, InSteps, Prepared, Statement } from './engine.ts';
+import type { ConnectionState, Counts, InSteps, Prepared, Statement, StopCheck } from './engine.ts';
 import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
@@ -43,7 +43,7 @@ export class SqliteConnection implements CoreConnection {
   readonly uses = new ConnectionUses(() => !this.autocommit);
   readonly rebuiltTables: string[] = [];
   readonly statements = new Set<Statement>();
-  shouldStop: (() => boolean) | undefined;
+  shouldStop: StopCheck | undefined;
   readonly #pragmas = new PresentedPragmas();
   /** This server's answer to the first pragma of the statement that SQLite compiles. */
   #firstAnswer: PresentedAnswer | undefined;
@@ -340,7 +340,7 @@ export class SqliteConnection implements CoreConnection {
     return slot;
   }
 
-  onProgress(shouldStop: (() => boolean) | undefined): void {
+  onProgress(shouldStop: StopCheck | undefined): void {
     const hadHandler = this.shouldStop !== undefined;
     this.shouldStop = shouldStop;
     this.file.shouldStop = shouldStop;

@@ -159,10 +159,16 @@ export interface Connection {
    * true, the statement fails with SQLITE_INTERRUPT (9, "interrupted"). If the statement writes, SQLite rolls back the whole
    * transaction. `shouldStop` must not throw.
    */
-  onProgress(shouldStop: (() => boolean) | undefined): void;
+  onProgress(shouldStop: StopCheck | undefined): void;
   /** Rolls back the open transaction and frees the connection and its statements. Never throws. */
   close(): void;
 }
+
+/**
+ * Tells whether the running statement has to stop.
+ * @param beforeLongStep an added SQL function is about to work for milliseconds without asking again
+ */
+export type StopCheck = (beforeLongStep?: boolean) => boolean;
 
 /** The content of a temporary database: that of temporary tables, which is named `temp`, or an attached one. */
 export interface TemporaryDatabase {

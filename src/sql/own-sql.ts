@@ -16,20 +16,26 @@ export function runOwn(
   sql: string,
   ...values: (bigint | string | Uint8Array)[]
 ): SqlValue[][] {
-  return connection.unnoted(() => {
+  const rows: SqlValue[][] = [];
+  ownRows(connection, sql, values, (row) => void rows.push(row));
+  return rows;
+}
+
+/** Like `runOwn`, but passes on each row as it is found. */
+export function ownRows(
+  connection: CoreConnection,
+  sql: string,
+  values: readonly (bigint | string | Uint8Array)[],
+  onRow: (row: SqlValue[]) => void,
+): void {
+  connection.unnoted(() => {
     const { statement } = connection.prepare(Buffer.from(sql));
-    if (statement === undefined) return [];
+    if (statement === undefined) return;
     try {
       for (const [i, value] of values.entries()) bind(statement, i + 1, value);
-      const rows: SqlValue[][] = [];
       while (statement.step()) {
-        rows.push(
-          Array.from({ length: statement.columnCount }, (_, column) =>
-            columnValue(statement, column),
-          ),
-        );
+        onRow(Array.from({ length: statement.columnCount }, (_, i) => columnValue(statement, i)));
       }
-      return rows;
     } finally {
       statement.finalize();
     }

@@ -169,7 +169,10 @@ export class SqlService implements Service {
       randomBytes: (target: Uint8Array) => {
         for (let at = 0; at < target.length; at++) target[at] = this.#random.int(0, 255);
       },
-      sha256: (bytes: Uint8Array) => createHash('sha256').update(bytes).digest(),
+      sha256: (pieces: Iterable<Uint8Array>) =>
+        createHash('sha256')
+          .update(Buffer.concat([...pieces]))
+          .digest(),
     };
     const limits = this.#stepsHere > 0 ? { stepsPerCheck: 1 } : {};
     return new WasmEngine(instantiateSqliteWasm(sqlite(), host), { host, limits });

@@ -52,7 +52,7 @@ export class StreamedReads {
     this.#readers = readers;
     this.#user = {
       engine,
-      mustStop: () => context.running.mustStop(),
+      mustStop: (beforeLongStep) => context.running.mustStop(beforeLongStep),
       dependOn: (version) => context.conditions.dependOn(version),
     };
   }

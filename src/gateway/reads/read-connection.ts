@@ -7,7 +7,7 @@ import type { StatementCache } from '../statements/statement-cache.ts';
 export interface ReadUser {
   readonly engine: Engine;
   /** SQLite asks this while the statement runs. True interrupts the statement. */
-  mustStop(): boolean;
+  mustStop(beforeLongStep?: boolean): boolean;
   /** The statement has read this version of the database: the answer must wait until it is committed. */
   dependOn(version: number): void;
 }
@@ -30,7 +30,7 @@ export class ReadConnection {
     this.connection = connection;
     this.texts = texts;
     this.generation = generation;
-    connection.onProgress(() => this.#lent?.user.mustStop() === true);
+    connection.onProgress((beforeLongStep) => this.#lent?.user.mustStop(beforeLongStep) === true);
   }
 
   /** Gives the connection to a session, with a statement that is ready to run. */

@@ -70,7 +70,7 @@ export class OpenDatabase {
     const running = new RunningTime(clock, limits, shared.budget, options.cancelled);
     const connection = engine.connect(database);
     connection.readOnlyFor = follows ? 'a follower' : options.readOnlyFor;
-    connection.onProgress(() => running.mustStop());
+    connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new AnswerConditions({ connection, replica, proof, task });
     const writeAccess = new WriteAccess({

@@ -102,16 +102,18 @@ export class RunningTime {
     this.#checkAt = never;
   }
 
-  /** SQLite asks this while a statement runs. True interrupts the statement. */
-  mustStop(): boolean {
+  /** SQLite asks this while a statement runs. True interrupts the statement. See `StopCheck`. */
+  mustStop(beforeLongStep = false): boolean {
     const now = this.#clock.now();
     this.#usedMs += Math.min(now - (this.#seenAt ?? now), longestStepMs);
     this.#seenAt = now;
     this.#calls++;
-    if (now >= this.#budgetUntil) {
+    // A statement that can move does so rather than block the main thread.
+    const mustMove = beforeLongStep && this.#budgetUntil !== never;
+    if (mustMove || now >= this.#budgetUntil) {
       const { minBudgetChecks } = this.#limits;
       const isUsed = this.#usedMs >= this.#budgetMs && this.#calls >= minBudgetChecks;
-      this.#overBudget ||= isUsed || now > this.#budgetUntil + patienceMs;
+      this.#overBudget ||= mustMove || isUsed || now > this.#budgetUntil + patienceMs;
       if (this.#overBudget) {
         this.#budget.moved(this.#usedMs, now);
         return true;

@@ -20,7 +20,11 @@ const host: EngineHost = {
   randomBytes: (target) => {
     randomFillSync(target);
   },
-  sha256: (bytes) => createHash('sha256').update(bytes).digest(),
+  sha256: (pieces) => {
+    const hash = createHash('sha256');
+    for (const piece of pieces) hash.update(piece);
+    return hash.digest();
+  },
 };
 
 /** A compiled build of SQLite. Threads can pass it to each other, so that it is compiled once. */

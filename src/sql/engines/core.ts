@@ -9,7 +9,7 @@ import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
 import type { PragmaAnswer } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
-import type { Connection, Statement } from '../engine.ts';
+import type { Connection, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
@@ -45,13 +45,19 @@ export interface CoreConnection extends Connection {
   readonly uses: ConnectionUses;
   /** The statements that are not finalized. */
   readonly statements: Set<Statement>;
-  readonly shouldStop: (() => boolean) | undefined;
+  readonly shouldStop: StopCheck | undefined;
   answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined;
   holds(sql: string): boolean;
   unnoted<Result>(run: () => Result): Result;
   refreshSchema(): void;
   forgetSchema(): void;
   failure(doing?: Doing): DqliteError;
+}
+
+/** The memory that the added SQL functions hold outside of the instance. */
+interface FunctionMemory {
+  statementEnded(): void;
+  close(): void;
 }
 
 type MakeConnection = (core: SqliteCore, file: MainFile, pointer: number) => CoreConnection;
@@ -81,6 +87,8 @@ export class SqliteCore {
   packer: RowPacker | undefined;
   /** See `WasmEngine.guardsFunctions`. */
   guardsFunctions = false;
+  /** Undefined when the build has no added functions. */
+  functionMemory: FunctionMemory | undefined;
   #probed = false;
   #compiling = false;
   /** The key is the `sqlite3 *`. */
@@ -124,9 +132,7 @@ export class SqliteCore {
     const ioMethods = memory.allocate(ioMethodsBytes);
     const stops = (pointer: number): boolean => {
       const connection = this.#connections.get(pointer);
-      // SQLite also asks after a commit. If it stopped then, a write that has happened would be reported as a failure.
-      if (connection === undefined || connection.file.hasCommitted) return false;
-      return connection.shouldStop?.() === true && this.#canStop(pointer);
+      return connection !== undefined && this.mustStop(connection, false);
     };
     const compiles: CompileWatcher = (pointer, code, first, second, database) =>
       this.#connections.get(pointer)?.uses.note(memory, code, first, second, database);
@@ -191,6 +197,13 @@ export class SqliteCore {
     const { api } = this.build;
     const { pointer } = connection;
     api.sqlite3_set_authorizer(pointer, this.#callbacks.authorize, pointer);
+  }
+
+  /** Whether the running statement has to stop. See `StopCheck`. */
+  mustStop(connection: CoreConnection, beforeLongStep: boolean): boolean {
+    // SQLite also asks after a commit. If it stopped then, a write that has happened would be reported as a failure.
+    if (connection.file.hasCommitted) return false;
+    return connection.shouldStop?.(beforeLongStep) === true && this.#canStop(connection.pointer);
   }
 
   /** Makes SQLite call `shouldStop` of the connection after every `steps` steps of its virtual machine. 0 ends the calls. */
@@ -288,6 +301,7 @@ export class SqliteCore {
     } catch (error) {
       throw this.#brokenBy(error);
     }
+    this.functionMemory?.statementEnded();
   }
 
   finalize(statement: number): void {
@@ -297,6 +311,7 @@ export class SqliteCore {
     } catch (error) {
       throw this.#brokenBy(error);
     }
+    this.functionMemory?.statementEnded();
   }
 
   /** Frees a connection and its statements. Never throws. */
@@ -400,6 +415,7 @@ export class SqliteCore {
   discard(): void {
     this.broken = true;
     this.vfs.abandon();
+    this.functionMemory?.close();
     this.#connections.clear();
     this.#byFile.clear();
   }

@@ -6,7 +6,8 @@ export interface EngineHost {
   wallClockMs(): number;
   /** Fills `target` with random bytes, for `random()`. */
   randomBytes(target: Uint8Array): void;
-  sha256(bytes: Uint8Array): Uint8Array;
+  /** The hash of all pieces together. */
+  sha256(pieces: Iterable<Uint8Array>): Uint8Array;
   /** Makes a file for temporary data for which there is no memory. Undefined: all of it stays in memory. */
   readonly openScratchFile?: (() => ScratchFile) | undefined;
 }
@@ -68,8 +69,8 @@ export class RepeatableHost implements EngineHost {
     return true;
   }
 
-  sha256(bytes: Uint8Array): Uint8Array {
-    return this.#host.sha256(bytes);
+  sha256(pieces: Iterable<Uint8Array>): Uint8Array {
+    return this.#host.sha256(pieces);
   }
 
   wallClockMs(): number {

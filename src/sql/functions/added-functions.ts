@@ -3,9 +3,10 @@ import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { ExtensionApi } from '../engines/build.ts';
 import type { CoreConnection, SqliteCore } from '../engines/core.ts';
 import { instantiate } from '../engines/small-modules.ts';
-import { Arguments, Calls, type ScalarFunction } from './call.ts';
-import { regexpFunction } from './regexp.ts';
+import { Calls, type ScalarFunction } from './call.ts';
+import { RegexpFunction } from './regexp.ts';
 import { generateSeries } from './series.ts';
+import { sha256Function } from './sha256.ts';
 import { soundexFunction } from './soundex.ts';
 import { StandardDeviation } from './stddev.ts';
 import { TableFunctions } from './table-functions.ts';
@@ -26,7 +27,18 @@ export class AddedFunctions {
   constructor(core: SqliteCore, api: ExtensionApi) {
     const { build } = core;
     const calls = new Calls(core, api);
-    const scalars = scalarFunctions(calls);
+    const regexp = new RegexpFunction(calls.meter);
+    core.functionMemory = {
+      statementEnded: () => regexp.statementEnded(),
+      close: () => calls.meter.close(),
+    };
+    const scalars = [
+      regexp,
+      sha256Function(core.chance),
+      soundexFunction,
+      ...uuidFunctions(core),
+      ...vectorFunctions(core),
+    ];
     const tables = new TableFunctions(calls, tableFunctions);
     const callbacks = { ...functionCallbacks(calls, scalars), ...tables.methods };
     const pointers = build.install(
@@ -75,23 +87,6 @@ export class AddedFunctions {
   }
 }
 
-function scalarFunctions(calls: Calls): readonly ScalarFunction[] {
-  const { core } = calls;
-  const sha256: ScalarFunction = {
-    name: 'sha256',
-    argumentCount: 1,
-    deterministic: true,
-    run: (args) => (args.isNull(0) ? null : core.chance.sha256(args.bytes(0))),
-  };
-  return [
-    regexpFunction(calls),
-    sha256,
-    soundexFunction,
-    ...uuidFunctions(core),
-    ...vectorFunctions(core),
-  ];
-}
-
 /** What SQLite calls: see function-callbacks.wat. It names a scalar function by its index. */
 function functionCallbacks(calls: Calls, scalars: readonly ScalarFunction[]) {
   const deviation = new StandardDeviation(calls);
@@ -99,16 +94,14 @@ function functionCallbacks(calls: Calls, scalars: readonly ScalarFunction[]) {
     scalar(context: number, count: number, values: number): void {
       const called = scalars[calls.api.sqlite3_user_data(context)];
       assert(called !== undefined, 'SQLite calls functions that it was given');
-      try {
-        calls.answer(context, called.run(new Arguments(calls, count, values), context));
-      } catch (error) {
-        calls.fail(context, error);
-      }
+      calls.run(context, count, values, (call) => called.run(call));
     },
     addRow: (context: number, count: number, values: number) =>
-      deviation.change(context, new Arguments(calls, count, values), 1),
+      calls.run(context, count, values, (call) => deviation.change(context, call, 1)),
     removeRow: (context: number, count: number, values: number) =>
-      deviation.change(context, new Arguments(calls, count, values), -1),
-    aggregate: (context: number) => calls.answer(context, deviation.value(context)),
+      calls.run(context, count, values, (call) => deviation.change(context, call, -1)),
+    // SQLite also calls this to clean up after a statement, when an error would be out of place.
+    aggregate: (context: number) =>
+      void calls.api.sqlite3_result_double(context, deviation.value(context)),
   };
 }

@@ -1,59 +1,99 @@
-import { RE2JS, RE2JSException } from 're2js';
-import { DqliteError } from '../../base/errors.ts';
-import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import { sqlError } from '../own-sql.ts';
-import type { Calls, ScalarFunction } from './call.ts';
+import type { Call, ScalarFunction } from './call.ts';
+import { type Meter, Reservation, uncountedBytes } from './meter.ts';
+import { costOfPattern, workPerCharacter } from './regexp-cost.ts';
+import { Matcher } from './regexp-matcher.ts';
 
-/** As for LIKE and GLOB. */
-const maxPatternLength = 50_000;
-/** So many patterns stay compiled. */
-const keptPatterns = 16;
+/** The limits for one pattern. The length is that of LIKE and GLOB. */
+const patternLimits = { length: 50_000, instructions: 100_000, work: 250_000_000 } as const;
 
-/**
- * What one call may take while its statement is confined to short steps: the length of the pattern, and the length of the text
- * times the instructions of the pattern. Anything more moves the statement to an SQL thread.
- */
-const confined = { patternLength: 200, steps: 50_000 } as const;
+/** The limits for the compiled patterns of one engine. */
+const cacheLimits = {
+  patterns: 64,
+  /** While a statement runs. The pattern in use is kept even if it is larger. */
+  bytes: 32 * 1024 * 1024,
+  /** Between statements. */
+  idleBytes: uncountedBytes / 2,
+} as const;
 
 /** `text REGEXP pattern`, with the syntax of RE2. The time is linear in the text, whatever the pattern is. */
-export function regexpFunction(calls: Calls): ScalarFunction {
-  const compiled = new Map<string, RE2JS>();
-  const compile = (pattern: string): RE2JS => {
-    const [oldest = ''] = compiled.keys();
-    if (compiled.size === keptPatterns) compiled.delete(oldest);
-    const expression = compileChecked(pattern);
-    compiled.set(pattern, expression);
-    return expression;
-  };
-  return {
-    name: 'regexp',
-    argumentCount: 2,
-    deterministic: true,
-    run(args, context) {
-      if (args.isNull(0) || args.isNull(1)) return null;
-      const [pattern, text] = [args.text(0), args.text(1)];
-      const isConfined = calls.connectionOf(context).confined;
-      if (isConfined && pattern.length > confined.patternLength) throw tooLong();
-      const expression = compiled.get(pattern) ?? compile(pattern);
-      if (isConfined && expression.programSize() * text.length > confined.steps) throw tooLong();
-      return expression.test(text) ? 1n : 0n;
-    },
-  };
+export class RegexpFunction implements ScalarFunction {
+  readonly name = 'regexp';
+  readonly argumentCount = 2;
+  readonly deterministic = true;
+  readonly #meter: Meter;
+  /** The least recently used pattern comes first. */
+  readonly #cache = new Map<string, Matcher>();
+  #newest: Matcher | undefined;
+  #wasUsed = false;
+
+  constructor(meter: Meter) {
+    this.#meter = meter;
+  }
+
+  run(call: Call): bigint | null {
+    if (call.isNull(0) || call.isNull(1)) return null;
+    this.#wasUsed = true;
+    return this.#matcherFor(call.text(0), call).test(call.bytes(1), call) ? 1n : 0n;
+  }
+
+  /** Drops the patterns that only a running statement may keep. */
+  statementEnded(): void {
+    if (this.#wasUsed) this.#evict(cacheLimits.idleBytes);
+    this.#wasUsed = false;
+  }
+
+  #matcherFor(pattern: string, call: Call): Matcher {
+    let matcher = this.#cache.get(pattern);
+    if (matcher !== undefined && matcher === this.#newest) return matcher;
+    this.#cache.delete(pattern);
+    this.#evict(cacheLimits.bytes);
+    matcher ??= this.#compile(pattern, call);
+    this.#cache.set(pattern, matcher);
+    this.#newest = matcher;
+    return matcher;
+  }
+
+  #compile(given: string, call: Call): Matcher {
+    if (given.length > patternLimits.length) {
+      throw sqlError(`REGEXP pattern too long: more than ${patternLimits.length} characters`);
+    }
+    call.spend(given.length * workPerCharacter);
+    const pattern = withoutUnicodeEscapes(given);
+    const { bytes, instructions, work } = costOfPattern(pattern);
+    if (instructions > patternLimits.instructions || work > patternLimits.work) {
+      throw sqlError(
+        'REGEXP pattern too large: use fewer or smaller counted repetitions and Unicode classes',
+      );
+    }
+    call.spend(work);
+    const memory = new Reservation(this.#meter);
+    memory.add(bytes + 2 * given.length);
+    try {
+      return new Matcher(pattern, memory);
+    } catch (error) {
+      memory.release();
+      throw error;
+    }
+  }
+
+  /** Shrinks the cache to this size, and leaves room for one more pattern. */
+  #evict(maxBytes: number): void {
+    let bytes = 0;
+    for (const { memory } of this.#cache.values()) bytes += memory.bytes;
+    for (const [pattern, { memory }] of this.#cache) {
+      if (bytes <= maxBytes && this.#cache.size < cacheLimits.patterns) break;
+      bytes -= memory.bytes;
+      memory.release();
+      this.#cache.delete(pattern);
+      this.#newest = undefined;
+    }
+  }
 }
 
-function compileChecked(pattern: string): RE2JS {
-  if (pattern.length > maxPatternLength) {
-    throw sqlError(`REGEXP pattern too long: more than ${maxPatternLength} characters`);
-  }
-  try {
-    return RE2JS.compile(pattern);
-  } catch (error) {
-    // A RangeError: the pattern is nested so deeply that it has exhausted the stack.
-    if (!(error instanceof RE2JSException || error instanceof RangeError)) throw error;
-    throw sqlError(`REGEXP: ${error.message.slice(0, 300)}`);
-  }
-}
-
-function tooLong(): DqliteError {
-  return DqliteError.fromSqlite(resultCode.tooBig, 'string or blob too big');
+/** Rewrites SQLite's `\u00e9` as RE2's `\x{00e9}`. Other escapes and quoted text are skipped. */
+function withoutUnicodeEscapes(pattern: string): string {
+  return pattern.replace(/\\(?:u([\da-fA-F]{4})|Q.*?(?:\\E|$)|.)/gs, (sequence, digits?: string) =>
+    digits === undefined ? sequence : `\\x{${digits}}`,
+  );
 }

@@ -1,8 +1,6 @@
-import type { SqlValue } from '../own-sql.ts';
 import type { TableFunction } from './table-functions.ts';
 
 const defaultStop = 0xffff_ffffn;
-const largest = 2n ** 63n - 1n;
 
 /** `generate_series(start, stop, step)`: https://www.sqlite.org/series.html */
 export const generateSeries: TableFunction = {
@@ -10,19 +8,16 @@ export const generateSeries: TableFunction = {
   column: 'value',
   parameters: ['start', 'stop', 'step'],
   required: 1,
-  *rows([start = null, stop = defaultStop, step = 1n]) {
-    if (start === null || stop === null || step === null) return;
-    const [last, stride] = [integerOf(stop), integerOf(step) || 1n];
-    for (let value = integerOf(start); stride > 0n ? value <= last : value >= last; value += stride)
-      yield value;
+  argument: (call, index) => (call.isNull(index) ? null : call.integer(index)),
+  scan([start, stop = defaultStop, given = 1n]) {
+    if (typeof start !== 'bigint' || typeof stop !== 'bigint' || typeof given !== 'bigint') {
+      return { rows: [].values(), hidden: [] };
+    }
+    const step = given || 1n;
+    return { rows: series(start, stop, step), hidden: [start, stop, step] };
   },
 };
 
-/** As CAST(value AS INTEGER). */
-function integerOf(value: Exclude<SqlValue, null>): bigint {
-  if (typeof value === 'bigint') return value;
-  const number =
-    typeof value === 'number' ? value : Number.parseInt(Buffer.from(value).toString(), 10) || 0;
-  if (Math.abs(number) >= Number(largest)) return number > 0 ? largest : -largest - 1n;
-  return BigInt(Math.trunc(number));
+function* series(start: bigint, stop: bigint, step: bigint): Iterator<bigint> {
+  for (let value = start; step > 0n ? value <= stop : value >= stop; value += step) yield value;
 }

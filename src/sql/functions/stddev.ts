@@ -1,5 +1,5 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
-import type { Arguments, Calls } from './call.ts';
+import type { Call, Calls } from './call.ts';
 
 /** Three floats in memory that SQLite keeps for each group: the count, the mean, and the sum of squared deviations. */
 const stateLayout = { countAt: 0, meanAt: 8, squaresAt: 16, bytes: 24 } as const;
@@ -12,15 +12,15 @@ export class StandardDeviation {
     this.#calls = calls;
   }
 
-  /** A row enters the group (1), or leaves the window (-1). */
-  change(context: number, args: Arguments, direction: 1 | -1): void {
-    if (args.isNull(0)) return;
+  /** A row enters the group (1), or leaves the window (-1). Such a call has no result. */
+  change(context: number, call: Call, direction: 1 | -1): null {
+    if (call.isNull(0)) return null;
     const { api, core } = this.#calls;
-    const value = args.float(0);
+    const value = call.float(0);
     const state = api.sqlite3_aggregate_context(context, stateLayout.bytes) >>> 0;
     if (state === 0) {
       api.sqlite3_result_error_code(context, resultCode.noMemory);
-      return;
+      return null;
     }
     const { view } = core.build.memory;
     const count = view.getFloat64(state + stateLayout.countAt, true) + direction;
@@ -32,6 +32,7 @@ export class StandardDeviation {
     view.setFloat64(state + stateLayout.countAt, count, true);
     view.setFloat64(state + stateLayout.meanAt, mean, true);
     view.setFloat64(state + stateLayout.squaresAt, count <= 1 ? 0 : Math.max(0, squares), true);
+    return null;
   }
 
   /** 0 for fewer than two values, as on libSQL's server. */

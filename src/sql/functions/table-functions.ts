@@ -1,9 +1,8 @@
 import { assert } from '../../base/assert.ts';
-import { DqliteError } from '../../base/errors.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import type { SqlValue } from '../own-sql.ts';
-import { Arguments, type Calls } from './call.ts';
+import { Call, type Calls } from './call.ts';
 
 /** A table-valued function with one column. */
 export interface TableFunction {
@@ -13,8 +12,18 @@ export interface TableFunction {
   readonly parameters: readonly string[];
   /** So many of the first parameters must be given. */
   readonly required: number;
-  /** The values of the column. An argument that was not given is undefined. @throws DqliteError, before the first value */
-  rows(args: readonly (SqlValue | undefined)[], connection: CoreConnection): Iterator<SqlValue>;
+  /** Reads a given argument, in the type that the function wants. */
+  argument(call: Call, index: number): SqlValue;
+  /** An argument that was not given is undefined. @throws DqliteError */
+  scan(args: readonly (SqlValue | undefined)[], call: Call): Scan;
+}
+
+/** The result of a table-valued function. */
+interface Scan {
+  /** The values of the column. Each must take constant time, and none may throw. */
+  readonly rows: Iterator<SqlValue>;
+  /** The values of the hidden columns. */
+  readonly hidden: readonly (SqlValue | undefined)[];
 }
 
 // The structures of https://www.sqlite.org/vtab.html, with pointers of four bytes.
@@ -61,8 +70,9 @@ interface Table {
 
 interface Cursor {
   readonly table: Table;
-  args: readonly (SqlValue | undefined)[];
-  rows: Iterator<SqlValue>;
+  /** The call that has started the scan, and holds its memory. */
+  call: Call | undefined;
+  scan: Scan;
   row: IteratorResult<SqlValue>;
   rowNumber: number;
 }
@@ -94,14 +104,18 @@ export class TableFunctions {
       xBestIndex: (table, plan) => this.#plan(found(this.#tables, table), plan),
       xDisconnect: (table) => free(this.#tables, table),
       xOpen: (table, target) => this.#open(found(this.#tables, table), target),
-      xClose: (cursor) => free(this.#cursors, cursor),
+      xClose: (cursor) => {
+        found(this.#cursors, cursor).call?.memory.release();
+        return free(this.#cursors, cursor);
+      },
       xFilter: (cursor, given, _text, count, values) =>
-        this.#start(found(this.#cursors, cursor), given, new Arguments(this.#calls, count, values)),
+        this.#start(found(this.#cursors, cursor), given, count, values),
       xNext: (cursor) => advance(found(this.#cursors, cursor)),
       xEof: (cursor) => (found(this.#cursors, cursor).row.done === true ? 1 : 0),
       xColumn: (cursor, context, column) => {
-        const { args, row } = found(this.#cursors, cursor);
-        this.#calls.answer(context, column === 0 ? row.value : (args[column - 1] ?? null));
+        const { row, scan } = found(this.#cursors, cursor);
+        const value = column === 0 ? row.value : (scan.hidden[column - 1] ?? null);
+        this.#calls.run(context, 0, 0, () => value);
         return resultCode.ok;
       },
       xRowid: (cursor, target) => {
@@ -182,22 +196,26 @@ export class TableFunctions {
     const pointer = this.#allocate(cursorBytes);
     if (pointer === 0) return resultCode.noMemory;
     const rows = [].values();
-    this.#cursors.set(pointer, { table, args: [], rows, row: rows.next(), rowNumber: 0 });
+    const scan = { rows, hidden: [] };
+    this.#cursors.set(pointer, { table, call: undefined, scan, row: rows.next(), rowNumber: 0 });
     this.#calls.core.build.memory.writeInt32(target, pointer);
     return resultCode.ok;
   }
 
-  #start(cursor: Cursor, given: number, args: Arguments): number {
+  #start(cursor: Cursor, given: number, count: number, values: number): number {
     const { connection, source } = cursor.table;
+    cursor.call?.memory.release();
     try {
+      const call = new Call(this.#calls, () => connection, count, values);
+      cursor.call = call;
       let next = 0;
-      cursor.args = source.parameters.map((_, i) =>
-        (given & (1 << i)) === 0 ? undefined : args.value(next++),
+      const args = source.parameters.map((_, i) =>
+        (given & (1 << i)) === 0 ? undefined : source.argument(call, next++),
       );
-      cursor.rows = source.rows(cursor.args, connection);
+      cursor.scan = source.scan(args, call);
     } catch (error) {
-      if (!(error instanceof DqliteError)) throw error;
-      return this.#fail(cursor.table, error.wire, error.message);
+      const { code, message } = this.#calls.failureFor(error);
+      return this.#fail(cursor.table, code, message);
     }
     cursor.rowNumber = 0;
     return advance(cursor);
@@ -220,7 +238,7 @@ export class TableFunctions {
 }
 
 function advance(cursor: Cursor): number {
-  cursor.row = cursor.rows.next();
+  cursor.row = cursor.scan.rows.next();
   cursor.rowNumber++;
   return resultCode.ok;
 }

@@ -1,9 +1,14 @@
 import type { CoreConnection } from '../engines/core.ts';
-import { quotedName, runOwn, type SqlValue, sqlError } from '../own-sql.ts';
+import { ownRows, quotedName, runOwn, type SqlValue, sqlError } from '../own-sql.ts';
+import { rowidNameOf } from '../table-rowid.ts';
 import type { TableFunction } from './table-functions.ts';
 import { vectorIndexOf } from './vector-index.ts';
 
 const distanceFunctions = { cosine: 'vector_distance_cos', l2: 'vector_distance_l2' } as const;
+
+/** A search compiles several statements. SQLite itself checks the time while they run. */
+const work = { search: 200_000, schemaCharacter: 100, key: 500, keyByte: 4 } as const;
+const bytesPerKey = 64;
 
 /** `vector_top_k(index, vector, k)`: the keys of the k nearest rows, the nearest first. It compares the vector with every row. */
 export const vectorTopK: TableFunction = {
@@ -11,7 +16,12 @@ export const vectorTopK: TableFunction = {
   column: 'id',
   parameters: ['idx', 'vector', 'k'],
   required: 3,
-  rows([name, vector, given], connection) {
+  argument: (call, index) => call.value(index),
+  scan(args, call) {
+    const [name, vector, given] = args;
+    const connection = call.connection();
+    call.spend(work.search);
+    if (typeof name !== 'string') throw refusal('the name of the index must be a text');
     const count = typeof given === 'number' && Number.isSafeInteger(given) ? BigInt(given) : given;
     if (typeof count !== 'bigint' || count < 0n)
       throw refusal('k must be an integer that is not negative');
@@ -19,26 +29,38 @@ export const vectorTopK: TableFunction = {
       throw refusal('the vector must be a text or a blob');
     const lookUp =
       "SELECT sql FROM main.sqlite_master WHERE type = 'index' AND name = ? COLLATE NOCASE";
-    const sql = runOwn(connection, lookUp, String(name).replace(/^main\./i, ''))[0]?.[0];
+    const sql = runOwn(connection, lookUp, name.replace(/^main\./i, ''))[0]?.[0];
+    call.spend(lengthOf(sql) * work.schemaCharacter);
     const index = typeof sql === 'string' ? vectorIndexOf(sql) : undefined;
-    if (index === undefined) throw refusal(`index not found: ${String(name).slice(0, 100)}`);
+    if (index === undefined) throw refusal(`index not found: ${name.slice(0, 100)}`);
     const column = quotedName(index.column);
     // The condition may end with a comment.
     const search = `SELECT ${keyOf(connection, index.table)} FROM main.${quotedName(index.table)}
       WHERE ${column} IS NOT NULL AND (${index.condition ?? '1'}\n)
       ORDER BY ${distanceFunctions[index.metric]}(${column}, vector32(?)) NULLS LAST LIMIT ?`;
-    return runOwn(connection, search, vector, count)
-      .map(([key = null]): SqlValue => key)
-      .values();
+    const keys: SqlValue[] = [];
+    ownRows(connection, search, [vector, count], ([key = null]) => {
+      call.spend(work.key + lengthOf(key) * work.keyByte);
+      call.memory.add(bytesPerKey + 2 * lengthOf(key));
+      keys.push(key);
+    });
+    return { rows: keys.values(), hidden: args };
   },
 };
+
+function lengthOf(value: SqlValue | undefined): number {
+  return typeof value === 'string' || value instanceof Uint8Array ? value.length : 0;
+}
 
 /** The rowid, or the primary key of a table without one. @throws DqliteError */
 function keyOf(connection: CoreConnection, table: string): string {
   const withoutRowid = "SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND wr";
-  if (runOwn(connection, withoutRowid, table).length === 0) return '_rowid_';
-  const keys = runOwn(connection, "SELECT name FROM pragma_table_info(?, 'main') WHERE pk", table);
-  if (keys.length > 1) throw refusal('the table needs a rowid, or a primary key of one column');
+  const columns = runOwn(connection, "SELECT name, pk FROM pragma_table_xinfo(?, 'main')", table);
+  const hasRowid = runOwn(connection, withoutRowid, table).length === 0;
+  const rowid = hasRowid ? rowidNameOf(columns.map(([name]) => String(name))) : undefined;
+  if (rowid !== undefined) return rowid;
+  const keys = columns.filter(([, position]) => position !== 0n);
+  if (keys.length !== 1) throw refusal('the table needs a rowid, or a primary key of one column');
   return quotedName(String(keys[0]?.[0]));
 }
 

@@ -1,4 +1,5 @@
 import { sqlError } from '../own-sql.ts';
+import type { Call } from './call.ts';
 
 /*
  * A vector is a blob of 32-bit floats, little-endian, as in libSQL. A blob of odd length ends with a byte for its type, which is 1
@@ -10,6 +11,8 @@ const float32Type = 1;
 const maxDimensions = 65_536;
 /** No float needs more characters, also with blanks around it. */
 const maxTextLength = 64 * maxDimensions;
+
+const work = { textByte: 20, parsedFloat: 300, printedFloat: 2000 } as const;
 
 const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 
@@ -28,8 +31,9 @@ export function floatsOfBlob(blob: Uint8Array): Uint8Array {
 }
 
 /** @throws DqliteError */
-export function floatsOfText(bytes: Uint8Array): Uint8Array {
+export function floatsOfText(bytes: Uint8Array, call: Call): Uint8Array {
   if (bytes.length > maxTextLength) throw tooManyDimensions();
+  call.spend(bytes.length * work.textByte);
   const text = Buffer.from(bytes).toString().trim();
   if (!text.startsWith('[') || !text.endsWith(']'))
     throw sqlError("vector: a text must start with '[' and end with ']'");
@@ -38,6 +42,7 @@ export function floatsOfText(bytes: Uint8Array): Uint8Array {
   if (numbers.length > maxDimensions) throw tooManyDimensions();
   const floats = Buffer.alloc(floatBytes * numbers.length);
   for (const [position, given] of numbers.entries()) {
+    call.spend(work.parsedFloat);
     const number = given.trim();
     const value = Math.fround(Number(number));
     if (!decimal.test(number) || !Number.isFinite(value)) {
@@ -49,11 +54,12 @@ export function floatsOfText(bytes: Uint8Array): Uint8Array {
 }
 
 /** The text from which `floatsOfText` makes the same floats again. */
-export function textOfFloats({ buffer, byteOffset, length }: Uint8Array): string {
+export function textOfFloats({ buffer, byteOffset, length }: Uint8Array, call: Call): string {
   const view = new DataView(buffer, byteOffset, length);
-  const numbers = Array.from({ length: length / floatBytes }, (_, i) =>
-    shortest(view.getFloat32(floatBytes * i, true)),
-  );
+  const numbers = Array.from({ length: length / floatBytes }, (_, i) => {
+    call.spend(work.printedFloat);
+    return String(shortest(view.getFloat32(floatBytes * i, true)));
+  });
   return `[${numbers.join()}]`;
 }
 

@@ -3,12 +3,14 @@ import { storageClass } from '../engine.ts';
 import type { SqliteCore } from '../engines/core.ts';
 import { instantiate } from '../engines/small-modules.ts';
 import { sqlError } from '../own-sql.ts';
-import type { Arguments, ScalarFunction } from './call.ts';
+import type { Call, ScalarFunction } from './call.ts';
 import { indexOptionsOf } from './vector-index.ts';
 import { floatBytes, floatsOfBlob, floatsOfText, textOfFloats } from './vector-values.ts';
 
 /** Takes the addresses of two vectors, and the size of each. */
 type Distance = (one: number, other: number, sizeBytes: number) => number;
+
+const workPerOption = 1000;
 
 /** libSQL's functions for vectors of 32-bit floats. */
 export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
@@ -19,21 +21,21 @@ export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
   const [first, second] = [new VectorArgument(core, 0), new VectorArgument(core, 1)];
   const unary = (
     name: string,
-    run: (floats: Uint8Array) => string | Uint8Array,
+    run: (floats: Uint8Array, call: Call) => string | Uint8Array,
   ): ScalarFunction => ({
     name,
     argumentCount: 1,
     deterministic: true,
-    run: (args) => (args.isNull(0) ? null : run(first.read(args))),
+    run: (call) => (call.isNull(0) ? null : run(first.read(call), call)),
   });
   const binary = (name: string, distance: Distance): ScalarFunction => ({
     name,
     argumentCount: 2,
     deterministic: true,
-    run(args) {
+    run(call) {
       // The second argument may make the memory grow, which empties every view of it.
-      const { byteOffset, length } = first.read(args);
-      const other = second.read(args);
+      const { byteOffset, length } = first.read(call);
+      const other = second.read(call);
       if (other.length !== length) {
         throw sqlError(
           `vector_distance: vectors must have the same length: ${length / floatBytes} != ${other.length / floatBytes}`,
@@ -52,17 +54,18 @@ export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
       name: 'libsql_vector_idx',
       argumentCount: -1,
       deterministic: true,
-      run: (args) => checkIndexed(args, first),
+      run: (call) => checkIndexed(call, first),
     },
   ];
 }
 
 /** The key of a vector index is always NULL. The index only keeps out what would make every search fail. */
-function checkIndexed(args: Arguments, vector: VectorArgument): null {
-  if (args.count === 0 || args.isNull(0)) return null;
-  const options = Array.from({ length: args.count - 1 }, (_, i) => args.text(i + 1));
+function checkIndexed(call: Call, vector: VectorArgument): null {
+  if (call.count === 0 || call.isNull(0)) return null;
+  call.spend(call.count * workPerOption);
+  const options = Array.from({ length: call.count - 1 }, (_, i) => call.text(i + 1));
   const { dimensions } = indexOptionsOf(options);
-  const given = vector.read(args).length / floatBytes;
+  const given = vector.read(call).length / floatBytes;
   if (dimensions === undefined || given === dimensions) return null;
   throw sqlError(`vector index(insert): dimensions are different: ${given} != ${dimensions}`);
 }
@@ -82,22 +85,23 @@ class VectorArgument {
   }
 
   /** The floats, as a view of the engine's memory. @throws DqliteError */
-  read(args: Arguments): Uint8Array {
-    const type = args.type(this.#index);
-    if (type === storageClass.blob) return floatsOfBlob(args.bytes(this.#index));
+  read(call: Call): Uint8Array {
+    const type = call.type(this.#index);
+    if (type === storageClass.blob) return floatsOfBlob(call.bytes(this.#index));
     if (type !== storageClass.text) {
       throw sqlError(
         `vector: expected a text or a blob, and got ${type === storageClass.null ? 'NULL' : 'a number'}`,
       );
     }
-    const text = args.bytes(this.#index);
-    if (this.#text === undefined || Buffer.compare(text, this.#text) !== 0) this.#convert(text);
+    const text = call.bytes(this.#index);
+    if (this.#text === undefined || Buffer.compare(text, this.#text) !== 0)
+      this.#convert(text, call);
     return this.#core.build.memory.bytes.subarray(this.#pointer, this.#pointer + this.#sizeBytes);
   }
 
-  #convert(text: Uint8Array): void {
+  #convert(text: Uint8Array, call: Call): void {
     const { memory } = this.#core.build;
-    const floats = floatsOfText(text);
+    const floats = floatsOfText(text, call);
     const copy = text.slice();
     this.#text = undefined;
     memory.free(this.#pointer);

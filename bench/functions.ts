@@ -1,0 +1,78 @@
+/**
+ * How long a second client waits for SELECT 1 while a statement makes a thousand of the most
+ * expensive calls of each added function. Fails if any answer takes 100 ms or more.
+ *
+ *   node --import=tsx bench/functions.ts [FUNCTION...]
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { costlyCalls, costlySchema, thousandCalls } from '../test/sql/functions/costly-calls.ts';
+import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';
+import { SqlConnection, WireFailure } from '../test/support/sql-connection.ts';
+
+const goalMs = 100;
+/** Many of the statements would run for minutes. */
+const statementTimeoutMs = 1000;
+const pauseMs = 2;
+
+const names = process.argv.slice(2);
+const chosen = costlyCalls.filter(({ name }) => names.length === 0 || names.includes(name));
+if (chosen.length === 0) throw new Error(`no such function: ${names.join(', ')}`);
+
+const flags = ['--statement-timeout', String(statementTimeoutMs)];
+const server = await startDaemon({ directory: directoryUntilExit(), flags });
+try {
+  const heavy = await SqlConnection.open(server.port, 'heavy');
+  const light = await SqlConnection.open(server.port, 'light');
+  for (const sql of costlySchema) await heavy.exec(sql);
+  let worstMs = 0;
+  for (const costly of chosen) {
+    await heavy.exec(`DELETE FROM input; INSERT INTO input VALUES (${costly.input})`);
+    const start = performance.now();
+    const statement = outcomeOf(heavy.query(thousandCalls(costly)));
+    const waitsMs = await probe(light, statement);
+    const longestMs = Math.max(...waitsMs);
+    worstMs = Math.max(worstMs, longestMs);
+    const columns = [
+      `${costly.name}, ${costly.what}`.padEnd(42),
+      `${longestMs.toFixed(1).padStart(6)} ms at most in ${String(waitsMs.length).padStart(3)} probes;`,
+      `${await statement} after ${Math.round(performance.now() - start)} ms`,
+    ];
+    process.stdout.write(`${columns.join(' ')}\n`);
+  }
+  process.stdout.write(`longest SELECT 1: ${worstMs.toFixed(1)} ms (goal: under ${goalMs})\n`);
+  if (worstMs >= goalMs) process.exitCode = 1;
+  heavy.close();
+  light.close();
+} finally {
+  await server.kill();
+}
+
+/** Any failure but the timeout means that the calls were not made, so it ends the benchmark. */
+async function outcomeOf(statement: Promise<unknown>): Promise<string> {
+  try {
+    await statement;
+    return 'finished';
+  } catch (error) {
+    if (error instanceof WireFailure && error.message.includes('--statement-timeout')) {
+      return 'timed out';
+    }
+    throw error;
+  }
+}
+
+/** Repeats SELECT 1 until the statement has ended, and returns the time of each. */
+async function probe(connection: SqlConnection, statement: Promise<unknown>): Promise<number[]> {
+  const waitsMs: number[] = [];
+  let hasEnded = false;
+  const end = (): void => {
+    hasEnded = true;
+  };
+  statement.then(end, end);
+  while (!hasEnded) {
+    const start = performance.now();
+    await connection.query('SELECT 1');
+    waitsMs.push(performance.now() - start);
+    await sleep(pauseMs);
+  }
+  return waitsMs;
+}

@@ -1,0 +1,175 @@
+/*
+ * A short pattern can take seconds and hundreds of megabytes to compile: repetitions multiply,
+ * `\pL` stands for hundreds of ranges, and `(?i)` visits every character of a range. re2js cannot
+ * be interrupted meanwhile, so we compute an upper bound from the text before it sees the pattern.
+ * The bound need not hold past a syntax error, because re2js stops there.
+ */
+
+/** Upper bounds for compiling a pattern. */
+export interface PatternCost {
+  readonly instructions: number;
+  /** In the units of `workLimits`. */
+  readonly work: number;
+  /** The size of the compiled program. */
+  readonly bytes: number;
+}
+
+/** The work for each character of a pattern, which also covers `costOfPattern` itself. */
+export const workPerCharacter = 1000;
+const workPer = { instruction: 1000, range: 30, parsedRange: 300, foldedCharacter: 100 } as const;
+const bytesPer = { instruction: 300, parsedRange: 32 } as const;
+
+/** The most ranges in a Unicode class such as `\pL`, and in any other named class such as `\w`. */
+const rangesIn = { unicodeClass: 1000, namedClass: 8 } as const;
+/** Ignoring case adds few ranges to a class, because the other cases of neighbors are adjacent. */
+const charactersPerFoldedRange = 8;
+const maxFoldedRanges = 1500;
+/** No character above this one has another case. */
+const lastFolded = 0x1_e943;
+/** re2js refuses higher counts. */
+const maxCount = 1000;
+
+const character = String.raw`\\x\{[\da-fA-F]*\}?|\\x[\da-fA-F]{2}|\\[0-7]{1,3}|\\?.`;
+const unicodeClass = String.raw`(?<unicode>\\[pP](?:\{[^}]*\}?|.))`;
+const perlClass = String.raw`\\[dDsSwW]`;
+
+const tokenSyntax = new RegExp(
+  [
+    String.raw`\\Q(?<quoted>.*?)(?:\\E|$)`,
+    String.raw`\(\?(?<flags>[a-zA-Z-]*)(?<flagsEnd>[:)])`,
+    String.raw`\{(?<min>0|[1-9]\d*)(?:,(?<max>0|[1-9]\d*)?)?\}`,
+    String.raw`(?<bracket>\[\^?)`,
+    unicodeClass,
+    `(?<named>${perlClass})`,
+    character,
+  ].join('|'),
+  'suy',
+);
+
+const classItemSyntax = new RegExp(
+  [
+    unicodeClass,
+    String.raw`(?<named>\[:\^?[a-z]+:\]|${perlClass})`,
+    String.raw`(?:${character})(?:-(?!\])(?<high>${character}))?`,
+  ].join('|'),
+  'suy',
+);
+
+/** The instructions of a part of a pattern, and the character ranges in all of them. */
+interface Size {
+  instructions: number;
+  ranges: number;
+}
+
+type Groups = Partial<Record<string, string>>;
+
+/** Takes time linear in the length of the pattern. */
+export function costOfPattern(pattern: string): PatternCost {
+  return new Estimate(pattern).cost();
+}
+
+class Estimate {
+  readonly #pattern: string;
+  #at = 0;
+  /** Every program has instructions for failure and for a match, and may have an empty one. */
+  readonly #total: Size = { instructions: 3, ranges: 0 };
+  /** The total at the start of each open group. */
+  readonly #groups: Size[] = [];
+  /** The total before the operand to which a repetition would apply. */
+  #operandStart: Size = { ...this.#total };
+  /** Stays true after the first `(?i`, wherever its scope ends. */
+  #ignoresCase = false;
+  #parsedRanges = 0;
+  #foldedCharacters = 0;
+
+  constructor(pattern: string) {
+    this.#pattern = pattern;
+  }
+
+  cost(): PatternCost {
+    while (this.#at < this.#pattern.length) this.#readToken();
+    const { instructions, ranges } = this.#total;
+    return {
+      instructions,
+      work:
+        this.#pattern.length * workPerCharacter +
+        instructions * workPer.instruction +
+        ranges * workPer.range +
+        this.#parsedRanges * workPer.parsedRange +
+        this.#foldedCharacters * workPer.foldedCharacter,
+      bytes: instructions * bytesPer.instruction + this.#parsedRanges * bytesPer.parsedRange,
+    };
+  }
+
+  #readToken(): void {
+    const [text, groups] = this.#read(tokenSyntax);
+    const { bracket, flags, flagsEnd, max, min, quoted } = groups;
+    if (quoted !== undefined) for (const _ of quoted) this.#addOperand(this.#rangesOf({}));
+    else if (flags !== undefined) {
+      this.#ignoresCase ||= flags.includes('i');
+      if (flagsEnd === ':') this.#openGroup();
+    } else if (min !== undefined) this.#repeat(Number(min), Number(max ?? min));
+    else if (bracket !== undefined) this.#addOperand(this.#readClass());
+    else if (text === '(') this.#openGroup();
+    else if (text === ')') this.#operandStart = this.#groups.pop() ?? this.#operandStart;
+    else if ('|*+?'.includes(text)) this.#total.instructions += 2;
+    else this.#addOperand(this.#rangesOf(groups));
+  }
+
+  /** Reads up to the closing bracket, and returns the number of ranges. */
+  #readClass(): number {
+    let ranges = 1;
+    // A bracket in the first place is a member of the class.
+    do ranges += this.#rangesOf(this.#read(classItemSyntax)[1]);
+    while (this.#at < this.#pattern.length && this.#pattern[this.#at] !== ']');
+    this.#at++;
+    return ranges;
+  }
+
+  #rangesOf({ high, named, unicode }: Groups): number {
+    let ranges = 1;
+    if (unicode !== undefined) ranges = rangesIn.unicodeClass;
+    else if (named !== undefined) ranges = rangesIn.namedClass;
+    else if (this.#ignoresCase) {
+      const span = high === undefined ? 1 : Math.min(highestValueOf(high), lastFolded);
+      this.#foldedCharacters += span;
+      ranges += Math.min(Math.ceil(span / charactersPerFoldedRange) + 2, maxFoldedRanges);
+    }
+    if (ranges > 1) this.#parsedRanges += ranges;
+    return ranges;
+  }
+
+  #addOperand(ranges: number): void {
+    this.#operandStart = { ...this.#total };
+    this.#total.instructions++;
+    this.#total.ranges += ranges;
+  }
+
+  #openGroup(): void {
+    this.#groups.push({ ...this.#total });
+    this.#total.instructions += 3;
+  }
+
+  #repeat(min: number, max: number): void {
+    const copies = Math.min(Math.max(max, 1), maxCount);
+    const [total, start] = [this.#total, this.#operandStart];
+    // Each optional copy takes one more instruction, and a loop two.
+    const choices = Math.max(0, copies - min) + 2;
+    total.instructions += (copies - 1) * (total.instructions - start.instructions) + choices;
+    total.ranges += (copies - 1) * (total.ranges - start.ranges);
+  }
+
+  #read(syntax: RegExp): [text: string, groups: Groups] {
+    syntax.lastIndex = this.#at;
+    const match = syntax.exec(this.#pattern);
+    const text = match?.[0] ?? '';
+    this.#at += text.length;
+    return [text, match?.groups ?? {}];
+  }
+}
+
+/** An upper bound for the code point of a character in a class, which may be an escape. */
+function highestValueOf(text: string): number {
+  if (text.startsWith('\\x{')) return Number.parseInt(text.slice(3), 16) || 0;
+  return text.startsWith('\\') ? 0o777 : (text.codePointAt(0) ?? 0);
+}

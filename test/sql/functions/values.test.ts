@@ -1,0 +1,55 @@
+import { spawnSync } from 'node:child_process';
+import t from 'tap';
+import { seededRandom } from '../../../src/base/random.ts';
+import { Harness } from '../../gateway/harness.ts';
+import { sqlite } from '../../support/native-sqlite.ts';
+
+const skip = spawnSync('sqlite3', ['-version']).status === 0 ? false : 'needs sqlite3';
+
+t.test('functions agree with native SQLite beyond ASCII', { skip }, async (t) => {
+  const client = await new Harness().open();
+  const random = seededRandom(1);
+  const byte = () => (random.int(0, 1) ? random.int(65, 122) : random.int(0, 255));
+  const blobs = Array.from({ length: 500 }, () => Buffer.from(Array.from({ length: 6 }, byte)));
+  const rows = blobs.map((blob) => `(CAST(x'${blob.toString('hex')}' AS TEXT))`);
+  for (const sql of [
+    "SELECT soundex('Müller'), soundex('Émile'), soundex('Иван'), soundex('a' || char(0) || 'b'), soundex(1e100)",
+    `SELECT soundex(column1) FROM (VALUES ${rows.join()})`,
+    String.raw`SELECT 'é' REGEXP '^\u00e9$', '\u00e9' REGEXP '^\\u00e9$', '😀' REGEXP '^.$', 'é' REGEXP '\w', 'é' REGEXP '[à-ü]'`,
+    "SELECT value FROM generate_series('9007199254740993', '9007199254740994x')",
+    "SELECT value, start, stop, step FROM generate_series('5', 6.9)",
+    "SELECT value, stop FROM generate_series(x'37') LIMIT 1",
+  ]) {
+    const expected = sqlite(':memory:', sql).trim().replaceAll('\n', ' ');
+    t.equal(await client.query(sql), expected, sql.slice(0, 80));
+  }
+});
+
+t.test('vector_top_k returns rowids when a column has the name _rowid_', async (t) => {
+  const client = await new Harness().open();
+  await client.exec(`CREATE TABLE t (_rowid_, v); CREATE INDEX i ON t (libsql_vector_idx(v));
+    INSERT INTO t VALUES (7, vector('[1]'))`);
+  t.equal(await client.query("SELECT id FROM vector_top_k('i', '[1]', 1)"), '1');
+});
+
+t.test('the upgrade steps repair what the soundex of 0.2.0 has stored', async (t) => {
+  const client = await new Harness().open();
+  // The schema first computes the value of 0.2.0, and is then made to call the function.
+  const old = "iif(name = 'Müller', 'M460', '')";
+  await client.exec(`CREATE TABLE t (name, sound AS (${old}) STORED);
+    CREATE INDEX computed ON t (${old}); CREATE INDEX stored ON t (sound); INSERT INTO t VALUES ('Müller');
+    PRAGMA writable_schema = ON`);
+  await client.exec("UPDATE sqlite_master SET sql = replace(sql, ?, 'soundex(name)')", old);
+  await client.exec('PRAGMA writable_schema = RESET');
+  const found = (expression) => client.query(`SELECT name FROM t WHERE ${expression} = 'M246'`);
+  t.equal(await found('soundex(name)'), '');
+  t.equal(
+    await client.query("SELECT DISTINCT tbl_name FROM sqlite_schema WHERE sql LIKE '%soundex%'"),
+    't',
+  );
+  await client.exec('REINDEX t');
+  t.equal(await found('soundex(name)'), 'Müller');
+  await client.exec('UPDATE t SET name = name');
+  t.equal(await found('sound'), 'Müller');
+  t.equal(await client.query('PRAGMA integrity_check'), 'ok');
+});
