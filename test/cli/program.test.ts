@@ -1,4 +1,5 @@
 import { spawn } from 'node:child_process';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,6 +12,7 @@ import type { Terminal } from '../../src/cli/output/terminal.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';
+import { until } from '../support/until.ts';
 
 const [done, failed, misused] = [0, 1, 2];
 
@@ -87,18 +89,39 @@ t.test('the executable ends with the exit code of the command', async (t) => {
   t.match(ended, { code: misused, out: '', err: /^dqlited: --voters must be odd[^\n]*\n$/ });
 });
 
-t.test('a command fails soon when every server refuses the connection', async (t) => {
+t.test('a command gives up after one second in which every server refuses it', async (t) => {
   const address = `127.0.0.1:${await freePort()}`;
   const refused = `no server answers at ${address} (connection refused)`;
-  const startedAt = performance.now();
+  let nowMs = 0;
+  t.capture(performance, 'now', () => nowMs);
+  let attempts = 0;
+  const countAttempt = () => attempts++;
+  subscribe('net.client.socket', countAttempt);
+  t.teardown(() => unsubscribe('net.client.socket', countAttempt));
+  const untilAttempts = (count: number) => {
+    const wanted = attempts + count;
+    return until(
+      () => attempts >= wanted,
+      () => 'the command tries again',
+    );
+  };
 
-  t.match(await dqlited(['sql', '-s', address, 'app', 'SELECT 1']), { code: failed, err: refused });
-  t.match(await dqlited(['cluster', 'list', '-s', `${address},name.invalid:1`]), {
-    code: failed,
-    err: `${refused}, name.invalid:1 (the name does not resolve)`,
-  });
-  const tookMs = performance.now() - startedAt;
-  t.ok(tookMs < 50_000, `${tookMs} ms instead of the 70 s that both have`);
+  const cases: [string[], string][] = [
+    [['sql', '-s', address, 'app', 'SELECT 1'], refused],
+    [
+      ['cluster', 'list', '-s', `${address},name.invalid:1`],
+      `${refused}, name.invalid:1 (the name does not resolve)`,
+    ],
+  ];
+  for (const [args, err] of cases) {
+    // The timeout is out of reach, so only the clock that this test drives can end the command.
+    const ended = dqlited([...args, '--timeout', '3600000']);
+    await untilAttempts(1);
+    nowMs += 1000;
+    await untilAttempts(3);
+    nowMs += 1;
+    t.match(await ended, { code: failed, err });
+  }
 });
 
 t.test('status ends with code 1 when no server runs', async (t) => {
@@ -344,8 +367,13 @@ t.test('status and doctor read the data directory of a server', async (t) => {
   const daemon = await startDaemon({ directory: dataDir, id: 3 });
   t.teardown(() => daemon.kill());
 
-  const status = await dqlited(['status', '--data-dir', dataDir, '--json']);
-  t.match(JSON.parse(status.out), {
+  const status = async () =>
+    JSON.parse((await dqlited(['status', '--data-dir', dataDir, '--json'])).out);
+  await until(
+    async () => Object.values((await status()).longestTurns).every(({ because }) => because),
+    () => 'each thread has measured its first turn',
+  );
+  t.match(await status(), {
     id: 3,
     state: 'leader',
     role: 'voter',

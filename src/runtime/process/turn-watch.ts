@@ -93,7 +93,8 @@ export class TurnWatch {
     const now = times();
     const spent = now && this.#before && difference(now, this.#before);
     this.#before = now;
-    const turn = { from: this.#dueAt, until, spent };
+    // Node's timers can fire a fraction of a millisecond early, and a turn cannot be negative.
+    const turn = { from: Math.min(this.#dueAt, until), until, spent };
     const shorter = this.#turns.findIndex((one) => lengthOf(one) <= lengthOf(turn));
     if (shorter >= 0) this.#turns.length = shorter;
     this.#turns.push(turn);
@@ -117,7 +118,7 @@ export class TurnWatch {
       collectedMs += Math.max(0, Math.min(until, turn.until) - Math.max(from, turn.from));
     }
     const ms = lengthOf(turn);
-    if (collectedMs >= ms / 2) return 'garbage collection';
+    if (collectedMs > 0 && collectedMs >= ms / 2) return 'garbage collection';
     if (ms - ranMs - waitedMs >= Math.max(ranMs, waitedMs)) return 'blocked';
     return ranMs >= waitedMs ? 'running' : 'no free processor';
   }

@@ -112,6 +112,27 @@ t.test('without the times of the kernel the reason is not known', (t) => {
   t.end();
 });
 
+t.test('a timer that fires early makes a turn of no length', (t) => {
+  let nowMs = 0;
+  let fire = (): void => {};
+  const watch = new TurnWatch({
+    clock: {
+      now: () => nowMs as Instant,
+      after: (delayMs, run) => {
+        fire = () => {
+          nowMs += delayMs - 0.4;
+          run();
+        };
+        return { cancel: () => {} };
+      },
+    },
+    times: () => ({ ranMs: nowMs, waitedMs: 0 }),
+  });
+  fire();
+  t.strictSame(watch.longest, { ms: 0, because: 'running' });
+  t.end();
+});
+
 t.test('a real thread that computes is seen', async (t) => {
   const watch = watchTurns();
   await pause(50);
