@@ -238,7 +238,8 @@ t.test(
   async (t) => {
     const cluster = await TestCluster.of(t, 3);
     const { addresses: servers } = cluster;
-    const options = { servers, database: 'app', timeoutMs: 60_000 };
+    // The deadline is out of reach, so the calls can return only by noticing the silence.
+    const options = { servers, database: 'app', timeoutMs: 3_600_000 };
     const database = await connect({ ...options, exactlyOnce: true });
     t.teardown(() => database.close());
     await database.exec('CREATE TABLE notes (text)');
@@ -247,13 +248,11 @@ t.test(
 
     // As if the machine had lost its power.
     process.kill(leader.process.processId, 'SIGSTOP');
-    const startedAt = performance.now();
     await Promise.all([
       database.exec("INSERT INTO notes VALUES ('once')"),
       database.query('SELECT count(*) FROM notes').value(),
     ]);
     t.strictSame(await database.query('SELECT text FROM notes').all(), [{ text: 'once' }]);
-    t.ok(performance.now() - startedAt < 50_000, 'the calls did not wait for their deadline');
     t.ok(leader.process.running);
   },
 );

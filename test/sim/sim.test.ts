@@ -4,10 +4,9 @@ import { type Outcome, runSeed } from './run-seed.ts';
 
 /** How many lines of the trace are printed for a seed that failed. */
 const shownLines = 200;
-/** How many seconds the test may run seeds. */
-const seconds = numberSetting('SIM_SECONDS', { short: 15, full: 120 });
+const seeds = numberSetting('SIM_SEEDS', { short: 20, full: 300, nightly: 3000 });
 
-t.setTimeout((seconds + 120) * 1000);
+t.setTimeout(300_000 + seeds * 3000);
 
 t.test('two runs of one seed are equal, with registers and with SQL', async (t) => {
   // In seeds 30 and 33 a server gets the pages that it lacks.
@@ -24,15 +23,12 @@ if (seed > 0) {
   t.test(`seed ${seed}`, async (t) => report(t, await runSeed(seed, shownLines)));
 } else {
   t.test('no seed breaks a rule', async (t) => {
-    const until = performance.now() + seconds * 1000;
     const from = numberSetting('SIM_FROM', 1);
-    let next = from;
-    for (; performance.now() < until; next++) {
+    for (let next = from; next < from + seeds; next++) {
       const outcome = await runSeed(next);
       if (outcome.kind === 'failed') report(t, await runSeed(next, shownLines));
+      else report(t, outcome);
     }
-    t.ok(next > from, `${next - from} seeds`);
-    t.comment(`told: ${next - from} seeds from ${from} on, in ${seconds} s`);
   });
 }
 

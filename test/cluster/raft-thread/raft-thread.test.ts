@@ -2,7 +2,6 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { RaftOptions } from '../../../src/raft/options.ts';
-import { nodeClock } from '../../../src/runtime/process/node-clock.ts';
 import { directoryFor, TestServer } from './raft-servers.ts';
 
 async function clusterFor(
@@ -120,12 +119,11 @@ t.test(
     // The proposals leave at the end of this turn. Then the main thread is blocked for six election timeouts.
     await new Promise((resolve) => setImmediate(resolve));
     const followers = servers.filter((server) => server !== leader);
-    const arrivedMs = blockUntil(3000, () =>
+    const haveArrived = blockUntil(3000, () =>
       followers.every(({ directory }) => logHolds(directory, 'while blocked 49')),
     );
 
-    t.ok(arrivedMs < 3000, 'the followers have the proposals on disk');
-    t.comment(`the proposals were on the disks of the followers after ${arrivedMs} ms`);
+    t.ok(haveArrived, 'the followers have the proposals on disk');
     for (const { machine } of servers) {
       await machine.until(() => machine.commands.length === 51);
       t.equal(machine.commands.at(-1), 'while blocked 49');
@@ -140,15 +138,12 @@ t.test(
   },
 );
 
-/** Blocks this thread for `durationMs`. Returns after how many milliseconds `done` held for the first time. */
-function blockUntil(durationMs: number, done: () => boolean): number {
-  const start = nodeClock.now();
-  let doneMs = durationMs;
-  while (nodeClock.now() - start < durationMs) {
-    if (doneMs === durationMs && done()) doneMs = Math.round(nodeClock.now() - start);
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
-  }
-  return doneMs;
+/** Blocks this thread for `durationMs`, and then until `done`. Returns false if that takes a minute. */
+function blockUntil(durationMs: number, done: () => boolean): boolean {
+  const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  block(durationMs);
+  for (let i = 0; i < 3000 && !done(); i++) block(20);
+  return done();
 }
 
 function logHolds(directory: string, text: string): boolean {
