@@ -2,9 +2,13 @@ import type { Test } from 'tap';
 import type { ArchivePlace } from '../../src/archive/place.ts';
 import type { Load } from '../multi-server/load.ts';
 import type { Node, TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
 import { restoredFiles, sqlite3 } from './restored.ts';
 
-/** Restores a moment that a server calls complete. Returns the acknowledged rows that are missing. */
+/**
+ * Waits until a server calls the archive complete up to a moment with acknowledged rows, restores that
+ * moment, and returns the rows that are missing.
+ */
 export async function missingAt(
   t: Test,
   cluster: TestCluster,
@@ -12,14 +16,20 @@ export async function missingAt(
   place: ArchivePlace,
   load: Load,
 ): Promise<number[]> {
-  const asked = Date.now();
-  const { archive } = await cluster.status(node);
-  if (archive?.ageMs === undefined) return [];
-  const moment = Math.floor(asked - archive.ageMs);
-  const toWallClock = Date.now() - performance.now();
-  const expected = load.acknowledged.filter(({ endedAt }) => endedAt + toWallClock < moment - 1);
-  // On a busy machine the archive may be complete only up to a moment before the table was made.
-  if (expected.length === 0) return [];
+  let moment = 0;
+  let expected: Load['acknowledged'] = [];
+  await until(
+    async () => {
+      const asked = Date.now();
+      const { archive } = await cluster.status(node);
+      if (archive?.ageMs === undefined) return false;
+      moment = Math.floor(asked - archive.ageMs);
+      const toWallClock = Date.now() - performance.now();
+      expected = load.acknowledged.filter(({ endedAt }) => endedAt + toWallClock < moment - 1);
+      return expected.length > 0;
+    },
+    () => 'the server claims that the archive has an acknowledged row',
+  );
   const path = (await restoredFiles(t, place, moment)).get('app') ?? '';
   const rows = new Set(sqlite3(path, 'SELECT value FROM load').split('\n').map(Number));
   return expected.map(({ value }) => value).filter((value) => !rows.has(value));
