@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 
 const tickUs = 1_000_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
@@ -9,14 +9,6 @@ const ARCHIVE_PRIORITY = '10';
 /** The processor time that all threads of a process have used. */
 export function processorUs(processId: number): number {
   return usOf(fieldsOf(`/proc/${processId}/stat`));
-}
-
-/** The same for the archive thread. 0: there is none. */
-export function archiveThreadUs(processId: number): number {
-  const folder = `/proc/${processId}/task`;
-  const threads = readdirSync(folder).map((id) => fieldsOf(`${folder}/${id}/stat`));
-  const own = threads.filter((fields) => fields[16] === ARCHIVE_PRIORITY);
-  return own.reduce((sum, fields) => sum + usOf(fields), 0);
 }
 
 /** The fields from the third one on. The second one, the name in parentheses, may hold spaces. */
