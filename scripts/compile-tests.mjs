@@ -21,7 +21,7 @@ import { build, transform, version } from 'esbuild';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const sourceFolders = ['src', 'packages', 'test', 'scripts', 'bench'];
-const ignoredFolders = ['node_modules', 'dist', 'fixtures'];
+const ignoredFolders = ['node_modules', 'dist', 'bin', 'fixtures'];
 
 /** The compiled tree lies below node_modules, so that its files find the installed packages. */
 const compiledRoot = join(root, 'node_modules/.cache/compiled');

@@ -1,17 +1,45 @@
 import { execFileSync } from 'node:child_process';
-import { readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { directoryUntilExit } from './daemon.ts';
 import { outside } from './outside.ts';
 
 const root = join(import.meta.dirname, '../..');
 
-/** Builds an earlier release from the history, without its addon. Returns the path of its program `dqlited`. */
+const { lock } = (await import(join(root, 'scripts/lock.mjs'))) as {
+  lock: (path: string) => { release: () => void };
+};
+
+/** Git ignores this folder, which also has the other programs that tests build. */
+const cache = join(root, 'test/interop/bin');
+
+/**
+ * Builds an earlier release from the history, without its addon, unless an earlier test has built it.
+ * Returns the path of its program `dqlited`.
+ */
 export function builtRelease(commit: string): string {
-  const checkout = directoryUntilExit();
+  // A release may borrow the packages of this checkout, so it is built again when they change.
+  const packages = createHash('sha256')
+    .update([...packagesIn(root)].join())
+    .digest('hex');
+  const checkout = join(cache, `release-${commit}-${packages.slice(0, 8)}`);
+  mkdirSync(cache, { recursive: true });
+  const { release } = lock(`${checkout}.lock`);
+  try {
+    if (!existsSync(join(checkout, 'compiled-src'))) build(commit, checkout);
+  } finally {
+    release();
+  }
+  return join(checkout, 'bin/dqlited');
+}
+
+function build(commit: string, checkout: string): void {
+  rmSync(checkout, { recursive: true, force: true });
+  mkdirSync(checkout);
   const archive = join(checkout, 'archive.tar');
   run('git', '-C', root, 'archive', '--output', archive, commit);
   run('tar', '-xf', archive, '-C', checkout);
+  for (const unused of [archive, join(checkout, 'test')]) rmSync(unused, { recursive: true });
   // Without this file a release does not call cargo, which takes a minute.
   rmSync(join(checkout, 'native-aio/build.mjs'));
   const program = join(checkout, 'bin/dqlited');
@@ -25,7 +53,6 @@ export function builtRelease(commit: string): string {
   }
   // Without sources the release counts as installed, and no start looks for something to build.
   renameSync(join(checkout, 'src'), join(checkout, 'compiled-src'));
-  return program;
 }
 
 /** The packages from the registry, with their versions. */
