@@ -7,7 +7,7 @@
  * Arguments are test files or folders: `npm test -- test/raft/paper.test.ts test/storage`.
  */
 import { spawn } from 'node:child_process';
-import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -97,9 +97,7 @@ function plannedFiles(folder) {
     .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
     .map((path) => join(folder, path))
     .sort();
-  if (isNightly) {
-    return all.filter((file) => plan.runsNightly(file, readFileSync(join(root, file), 'utf8')));
-  }
+  if (isNightly) return all.filter(plan.runsNightly);
   const omitted = all.filter(isCi ? plan.isNightlyOnly : plan.isLong);
   counts.skipped += omitted.length;
   leftOut.push(...omitted.map((file) => `  ${file}`));

@@ -5,10 +5,10 @@
  * end would run alone.
  */
 const longFiles = [
+  'packaging/',
   'sim/',
   'judge/',
   'feed/rebuild',
-  'packaging/',
   'mixed/',
   'interop/',
   'multi-server/',
@@ -51,18 +51,41 @@ const longFiles = [
   'security/access/tokens',
   'sessions/lasting-streams',
   'server/writes-together',
+  'releases/stored-data',
+  'releases/surface',
+  'server/daemon',
+  'server/added-sql',
+  'server/statement-limits',
+  'feed/feed',
+  'live/live-queries',
+  'client/shared-reads',
+  'client/conflicts',
+  'compat/golden-replay',
+  'cli/script',
+  'cli/shell-commands',
+  'cli/completion',
+  'cli/doctor',
+  'cli/terminal-text',
+  'testing/test-cluster',
+  'embedded/in-process',
+  'frontends/dqlite/connections',
+  'frontends/http/behind-proxies',
+  'frontends/http/database-files',
+  'frontends/http/tenants',
+  'frontends/http/websocket',
+  'security/certificates/certificates',
+  'operations/settings/setting-spellings',
+  'operations/observe/log-secrets',
+  'portable/refused-writes',
+  'runtime/sockets/reading',
+  'cluster/raft-thread/raft-thread',
+  'cluster/peers/peer-outlet',
+  'storage/arriving',
+  'sql/engines',
 ];
 
 /** Files of the long folders that always run, so that a person's run has some tests of each kind. */
-const shortFiles = [
-  'sim/sim',
-  'judge/judge',
-  'multi-server/http',
-  'durability/kill',
-  'archive/simulation',
-  'archive/periods',
-  'hostile/fuzz',
-];
+const shortFiles = ['sim/sim', 'multi-server/http', 'archive/periods', 'packaging/shipped-files'];
 
 /** Files that need the processors for themselves. They run at the end, one after the other. */
 const filesThatRunAlone = [
@@ -79,7 +102,27 @@ const filesThatRunAlone = [
 ];
 
 /** Files that only `.ci/nightly` runs, unless a person names them. */
-const nightlyFiles: string[] = [];
+const nightlyFiles = [
+  // These bootstrap Debian machines.
+  'packaging/debian-package',
+  'packaging/new-user',
+  // These build or download large programs of other projects.
+  'packaging/container',
+  'packaging/kubernetes',
+  'archive/failing-bucket',
+  'interop/libsql-clients',
+  'interop/libsql-sql',
+  'interop/migrations',
+];
+
+/** Files that `.ci/run` runs, and that `.ci/nightly` runs again with more seeds or more programs. */
+const filesExtendedNightly = [
+  'sim/sim',
+  'judge/judge',
+  'archive/stores',
+  'archive/takeover',
+  'interop/http-clients',
+];
 
 /**
  * Folders whose short files run one after another in a single process, so that modules are loaded and
@@ -98,7 +141,7 @@ const sharedFolders = [
 ];
 
 /** Files of the shared folders that change or measure their whole process, and so need their own. */
-const filesWithOwnProcess: string[] = [];
+const filesWithOwnProcess = ['cluster/raft-thread/shared-memory-account'];
 
 /** Files that may download packages, and so may need the certificates in NODE_EXTRA_CA_CERTS. */
 const filesThatDownload = [
@@ -123,6 +166,7 @@ export const plannedPaths = [
   ...shortFiles,
   ...filesThatRunAlone,
   ...nightlyFiles,
+  ...filesExtendedNightly,
   ...sharedFolders,
   ...filesWithOwnProcess,
   ...filesThatDownload,
@@ -155,9 +199,9 @@ export function isNightlyOnly(file: string): boolean {
   return isIn(nightlyFiles, file);
 }
 
-/** Whether `.ci/nightly` runs the file, which it also does when `source` has a test or an amount for it. */
-export function runsNightly(file: string, source: string): boolean {
-  return isNightlyOnly(file) || /\bnightly(Only\b|: )/.test(source);
+/** Whether `.ci/nightly` runs the file. */
+export function runsNightly(file: string): boolean {
+  return isNightlyOnly(file) || isIn(filesExtendedNightly, file);
 }
 
 /** The folder whose files share a process with this one. Undefined when the file has its own. */

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { names, plannedPaths } from './plan.ts';
+import { names, plannedPaths, runsNightly } from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
@@ -11,11 +11,17 @@ import { until } from './support/until.ts';
 const runner = join(import.meta.dirname, '../scripts/test.mjs');
 
 /** Runs `npm test` on one file, in which `t` is the root test. */
-async function run(t: Test, body: string, ci: '' | '1') {
+async function run(t: Test, body: string, ci: '' | '1', nightly: '' | '1' = '') {
   const cwd = await temporaryDirectory(t);
   const file = join(cwd, 'one.test.mjs');
   writeFileSync(file, `import t from '${import.meta.resolve('tap')}';\n${body}`);
-  const command = outside('env', [`CI=${ci}`, process.execPath, runner, file]);
+  const command = outside('env', [
+    `CI=${ci}`,
+    `NIGHTLY=${nightly}`,
+    process.execPath,
+    runner,
+    file,
+  ]);
   const { status, stdout } = spawnSync(...command, { cwd, encoding: 'utf8' });
   const log = readFileSync(join(cwd, 'test.log'), 'utf8');
   return { status, stdout, log, total: stdout.trimEnd().split('\n').at(-1) };
@@ -71,6 +77,22 @@ t.test('an interrupt ends the files that run', async (t) => {
   child.kill('SIGINT');
   t.strictSame(await once(child, 'exit'), [null, 'SIGINT']);
   await untilWritten('interrupted');
+});
+
+t.test('a test that is left to the nightly run is skipped in CI, and only there', async (t) => {
+  const body = "t.pass('runs'); t.pass('long', { skip: 'runs in .ci/nightly' });";
+  t.match(await run(t, body, '1'), { status: 0, total: /^1 passed, 0 failed, 1 skipped$/ });
+  t.match(await run(t, body, '1', '1'), { status: 1, total: /^1 passed, 1 failed$/ });
+});
+
+t.test('the nightly run has each file with a test or an amount for it', async (t) => {
+  const forgotten = readdirSync(import.meta.dirname, { recursive: true })
+    .filter((path) => path.endsWith('.test.ts') && !path.startsWith('interop/bin/'))
+    .filter((path) => path !== 'runner.test.ts' && !runsNightly(`test/${path}`))
+    .filter((path) =>
+      /\bnightly(Only\b|: )/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
+    );
+  t.strictSame(forgotten, []);
 });
 
 t.test('each entry of the plan names a file', async (t) => {

@@ -12,6 +12,7 @@ import type { Terminal } from '../../src/cli/output/terminal.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';
+import { ciOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const [done, failed, misused] = [0, 1, 2];
@@ -227,24 +228,28 @@ t.test('with one server', async (t) => {
     },
   );
 
-  await t.test('sql runs the first statements before it has read the whole script', async (t) => {
-    const [out, err] = [new PassThrough(), new PassThrough()];
-    const blank = Buffer.alloc(1024 ** 2, ' ');
-    async function* script(): AsyncGenerator<Buffer> {
-      yield Buffer.from("SELECT 'first';\n");
-      await once(out, 'readable');
-      // More than the longest string of V8.
-      for (let i = 0; i < 520; i++) yield blank;
-      yield Buffer.from("\nSELECT 'ü';\nSELECT nope;\n");
-    }
-    const input = Readable.from(script());
-    const args = ['sql', ...servers, 'app', '--format', 'csv'];
-    const code = await run(args, { in: input, out, err, environment: {} });
+  await t.test(
+    'sql runs the first statements before it has read the whole script',
+    ciOnly,
+    async (t) => {
+      const [out, err] = [new PassThrough(), new PassThrough()];
+      const blank = Buffer.alloc(1024 ** 2, ' ');
+      async function* script(): AsyncGenerator<Buffer> {
+        yield Buffer.from("SELECT 'first';\n");
+        await once(out, 'readable');
+        // More than the longest string of V8.
+        for (let i = 0; i < 520; i++) yield blank;
+        yield Buffer.from("\nSELECT 'ü';\nSELECT nope;\n");
+      }
+      const input = Readable.from(script());
+      const args = ['sql', ...servers, 'app', '--format', 'csv'];
+      const code = await run(args, { in: input, out, err, environment: {} });
 
-    t.equal(code, failed);
-    t.equal(String(out.read()), "'first'\nfirst\n'ü'\nü\n");
-    t.equal(String(err.read()), 'dqlited: line 4: no such column: nope\n');
-  });
+      t.equal(code, failed);
+      t.equal(String(out.read()), "'first'\nfirst\n'ü'\nü\n");
+      t.equal(String(err.read()), 'dqlited: line 4: no such column: nope\n');
+    },
+  );
 
   await t.test('sql runs a command of the shell from the command line', async (t) => {
     t.match(await dqlited(['sql', ...servers, 'app', '.tables']), { code: done, out: 'a\nb\n' });

@@ -30,7 +30,7 @@ const makeOtherEngine = loadEngine('wa-sqlite');
 /** SQLite asks after every step whether the statement has to stop. */
 const makeImpatientEngine = loadEngine('sqlite-wasm', { stepsPerCheck: 1 });
 
-// biome-ignore lint/style/noProcessEnv: chooses how the tests run, as SIM_SECONDS does
+// biome-ignore lint/style/noProcessEnv: chooses how the tests run, as SIM_SEEDS does
 const movingByDefault = process.env.SQL_MOVES === 'all' ? 'all' : 'none';
 
 /** Statements move after this number of steps in the middle, and not before they have begun their transaction. */

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { allWell } from '../multi-server/acknowledgements.ts';
 import { LibsqlStream } from '../support/libsql.ts';
-import { ciOnly } from '../support/settings.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { nodePackages, prismaPackages, type Tool } from './tools.ts';
 import { Workload } from './workload.ts';
@@ -33,7 +33,8 @@ const clients = {
 };
 
 const packages = nodePackages(join(import.meta.dirname, 'http'));
-const prisma: Tool = ciOnly.skip === false ? prismaPackages() : { missing: String(ciOnly.skip) };
+const prisma: Tool =
+  nightlyOnly.skip === false ? prismaPackages() : { missing: String(nightlyOnly.skip) };
 
 t.test(
   'clients of libSQL work with a cluster, and lose nothing when its leader dies',
@@ -44,7 +45,7 @@ t.test(
     const leader = await cluster.leader();
     const url = `http://${cluster.nodes.find((node) => node !== leader)?.address}/app`;
     const names = Object.keys(clients).filter((name) => name !== 'prisma' || !prisma.missing);
-    if (prisma.missing !== undefined) t.comment(`without Prisma: ${prisma.missing}`);
+    if (prisma.missing !== undefined) t.pass('Prisma', { skip: prisma.missing });
     const prismaFolder = prisma.missing === undefined ? prisma.command : '';
     const loads = names.map((name) => {
       const folder = name === 'prisma' ? prismaFolder : packages.command;

@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
-import { ciOnly } from '../support/settings.ts';
+import { nightlyOnly } from '../support/settings.ts';
 
 /** A program that a test runs. `missing` says why it is not available: the command that failed, and its error. */
 export type Tool =
@@ -46,14 +46,14 @@ export function goProgram(source: string, folder = cache): Tool {
 
 /**
  * A Go program that its makers publish as a module, like `example.org/cmd/program@v1.2.3`. To build it may take minutes, so that happens
- * once, and only where CI is set.
+ * once, and only in `.ci/nightly`.
  */
 export function publishedGoProgram(module: string): Tool {
   const [path = '', version = ''] = module.split('@');
   const folder = join(cache, `${basename(path)}-${version}`);
   const tool = { command: join(folder, basename(path)), args: [] };
   if (existsSync(tool.command)) return tool;
-  if (ciOnly.skip !== false) return { missing: String(ciOnly.skip) };
+  if (nightlyOnly.skip !== false) return { missing: String(nightlyOnly.skip) };
   // Another test may look for the program while it is copied.
   const unfinished = `${folder}-${process.pid}`;
   const environment = { GOBIN: unfinished };

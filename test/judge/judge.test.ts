@@ -7,7 +7,7 @@ import { Servers } from './servers.ts';
 import { type Court, Trial } from './trial.ts';
 
 const first = numberSetting('JUDGE_SEED', 1);
-const seeds = numberSetting('JUDGE_SEEDS', { short: 25, full: 150 });
+const seeds = numberSetting('JUDGE_SEEDS', { short: 25, full: 60, nightly: 500 });
 /** Another build can be tried, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
 /** The run ends after so many seeds have failed. */

@@ -1,14 +1,14 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
+import { ciOnly } from '../support/settings.ts';
 import { buildPackage, debianTree } from './debian.ts';
 import { command, Machine } from './machine.ts';
 
 /** Debian is downloaded, and a package of 50 MB is built twice. */
 t.setTimeout(900_000);
 
-const debian = nightlyOnly.skip ? { missing: nightlyOnly.skip } : await debianTree();
+const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
 
 t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
   if (debian.missing !== undefined) return;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { isolatedNetworks } from '../support/networks.ts';
-import { nightlyOnly } from '../support/settings.ts';
+import { ciOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { buildPackage, debianTree } from './debian.ts';
 import { command, Machine } from './machine.ts';
@@ -13,7 +13,7 @@ const page = readFileSync(join(root, 'docs/install.md'), 'utf8');
 /** Debian is downloaded, and the package is built. */
 t.setTimeout(900_000);
 
-const debian = nightlyOnly.skip ? { missing: nightlyOnly.skip } : await debianTree();
+const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
 
 /** The commands that the page has at a place. Nobody needs `sudo` in the containers. */
 function commands(place: string, token = ''): string {

@@ -5,10 +5,11 @@ import { createServer, type Server } from 'node:net';
  * port: see `reserve`.
  */
 
-const FREE_PORTS = [21300, 21600];
+const FREE_PORTS = [21000, 21600];
 const PORTS_PER_RANGE = 100;
 const FIRST_LASTING_PORT = 21_700;
-const LASTING_PORTS = 200;
+/** The ports from 21880 on belong to the clusters of test/mixed. */
+const LASTING_PORTS = 180;
 let freeHandedOut = 0;
 let lastingHandedOut = 0;
 
