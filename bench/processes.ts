@@ -3,9 +3,6 @@ import { readFileSync } from 'node:fs';
 
 const tickUs = 1_000_000 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
-/** The priority of the archive thread (src/operations/backup/archive-worker.ts). No other thread has it. */
-const ARCHIVE_PRIORITY = '10';
-
 /** The processor time that all threads of a process have used. */
 export function processorUs(processId: number): number {
   return usOf(fieldsOf(`/proc/${processId}/stat`));
