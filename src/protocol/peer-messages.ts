@@ -69,7 +69,7 @@ export interface AppendEntriesResult {
   readonly lastIndex: Index;
   /** The `round` of the message that this answers; 0 from C servers. */
   readonly round: number;
-  /** The disk of the follower is full, so it accepts no commands. C servers never say this. */
+  /** The disk of the follower is full, so it accepts no committed commands. C servers never say this. */
   readonly lacksSpace: boolean;
   /** Reads on the follower wait for new entries, so it wants each one at once. C servers never say this. */
   readonly hasReaders: boolean;

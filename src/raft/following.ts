@@ -29,7 +29,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
     answer(core, from, prevIndex, log.agreeableIndex(prevIndex, prevTerm), round);
     return;
   }
-  const entries = core.lacksSpace ? withoutNewCommands(core, message) : message.entries;
+  const entries = core.lacksSpace ? essentialEntries(core, message) : message.entries;
   const appended = appendNew(core, entries);
   const vouched = Math.max(prevIndex + entries.length, core.commitIndex) as Index;
   core.commitIndex = Math.max(core.commitIndex, Math.min(message.leaderCommit, vouched)) as Index;
@@ -40,17 +40,25 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
 }
 
 /**
- * The entries that a server with a full disk accepts: those before the first new command. Commands would wait for
- * space, and votes would have to wait after them. Barriers and membership changes are small, and are accepted: without
- * them no leader could answer reads, and no server with space could join.
+ * The entries that a server with a full disk accepts. It saves its spare segments for those that the
+ * cluster cannot do without, because votes would have to wait behind a write that finds no space.
+ *
+ * Barriers and membership changes are small: without them no leader could answer reads, and no
+ * server with space could join. Uncommitted commands may need this server for their quorum, and
+ * every later barrier waits behind them. There are few of them, because the leader stops proposing
+ * when it hears of full disks. A C leader, whose messages have no round, never hears of that.
  */
-function withoutNewCommands(
+function essentialEntries(
   { commitIndex, log }: Core,
-  { entries }: AppendEntries,
+  { entries, leaderCommit, round }: AppendEntries,
 ): readonly Entry[] {
+  const mayBeNeeded = (index: Index): boolean => round > 0 && index > leaderCommit;
   const first = entries.findIndex(
     ({ index, term, type }) =>
-      type === 'command' && index > commitIndex && log.termAt(index) !== term,
+      type === 'command' &&
+      index > commitIndex &&
+      log.termAt(index) !== term &&
+      !mayBeNeeded(index),
   );
   return first === -1 ? entries : entries.slice(0, first);
 }

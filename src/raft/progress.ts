@@ -39,7 +39,7 @@ export class Progress {
   toldIndex = 0 as Index;
   /** See `RaftOptions.isWitness`. False until the follower has answered. */
   isWitness = false;
-  /** The disk of the follower is full, so it accepts no commands. */
+  /** The disk of the follower is full, so it accepts only the entries that a quorum needs. */
   lacksSpace = false;
   /** The answers of the follower have round numbers. Those of C servers have none. */
   echoes = false;

@@ -16,7 +16,7 @@ export interface LeadershipListener {
 
 /** The dependencies of `Leadership`. */
 export interface LeadershipDependencies {
-  readonly store: Pick<PageStore, 'leading' | 'repeatedLog'>;
+  readonly store: Pick<PageStore, 'leading' | 'refusesWrites' | 'repeatedLog'>;
   /** Drops the transactions of this server's clients that are not committed, and calls `tell` before databases are removed. */
   readonly dropUncommitted: (tell: () => void) => void;
 }
@@ -77,6 +77,7 @@ export class Leadership {
     const leadingBefore = this.leadingTerm;
     this.#transition = transition;
     store.leading = this.leadingTerm !== undefined;
+    store.refusesWrites = transition.refusesWrites === true;
     const hasLeader = transition.leader !== undefined && transition.state !== 'leader';
     if (transition.ready || hasLeader) store.repeatedLog.end();
     if (electedBefore !== undefined && electedBefore !== this.electedTerm) this.#lose();

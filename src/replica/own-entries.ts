@@ -7,6 +7,7 @@ import type { Ticket } from '../raft/events.ts';
 import type { Entry } from '../raft/types.ts';
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import type { Catalog } from './catalog.ts';
+import { FullDisks } from './full-disks.ts';
 import type { Leadership } from './leadership.ts';
 import { Outgoing } from './outgoing.ts';
 import { Proposals } from './proposals.ts';
@@ -16,7 +17,10 @@ import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 
 /** The dependencies of `OwnEntries`. */
 export interface OwnEntriesDependencies
-  extends Pick<StateMachineDependencies, 'clock' | 'limits' | 'store' | 'trace' | 'wallClockMs'> {
+  extends Pick<
+    StateMachineDependencies,
+    'clock' | 'freeDiskBytes' | 'limits' | 'store' | 'trace' | 'wallClockMs'
+  > {
   readonly catalog: Catalog;
   readonly leadership: Pick<Leadership, 'latest' | 'leadingTerm'>;
   readonly onCompleted: Completed;
@@ -28,6 +32,7 @@ export interface OwnEntriesDependencies
  */
 export class OwnEntries {
   readonly proposals: Proposals;
+  readonly fullDisks: FullDisks;
   readonly #deps: OwnEntriesDependencies;
   /** The time in each proposal that is not committed yet, the oldest first. Raft returns own entries without their data. */
   #timesMs: number[] = [];
@@ -36,13 +41,15 @@ export class OwnEntries {
   constructor(deps: OwnEntriesDependencies) {
     this.#deps = deps;
     const { leadership } = deps;
+    this.fullDisks = new FullDisks(deps);
     this.proposals = new Proposals({
       clock: deps.clock,
       commitDelay: deps.limits.commitDelay,
       mayPropose: () => {
         const { latest, leadingTerm } = leadership;
-        return leadingTerm !== undefined && !latest?.transferring && !latest?.refusesWrites;
+        return leadingTerm !== undefined && !latest?.transferring;
       },
+      takePart: (partsLeft) => this.fullDisks.takePart(partsLeft),
       propose: (command) => this.#propose(command),
       batches: () => this.#proposer?.batches,
       onProposed: (ticket, by) => deps.trace?.(`${by}: leaves as proposal ${ticket}`),
@@ -79,6 +86,7 @@ export class OwnEntries {
 
   /** Raft has committed the oldest proposal. */
   take(ticket: Ticket, entry: Entry): void {
+    this.fullDisks.committed();
     const complete = this.proposals.committed(ticket);
     const timeMs = this.#timesMs.shift() ?? 0;
     // Other parts of the transaction have to follow.

@@ -11,6 +11,8 @@ import type { Replica } from './replica.ts';
 export interface ProposalsDependencies extends Omit<GroupCommitDependencies, 'propose'> {
   /** False while this server must not propose anything: parts wait. */
   readonly mayPropose: () => boolean;
+  /** Whether a large transaction may send a part, when this many are left. See `FullDisks`. */
+  readonly takePart: (partsLeft: number) => boolean;
   readonly propose: (command: Buffer | UnencodedPart) => Ticket;
   /** Called for each transaction that is one proposal, or a part of one. `by`: its session. */
   readonly onProposed: (ticket: Ticket, by: string | undefined) => void;
@@ -154,7 +156,8 @@ export class Proposals {
       const [outgoing] = waiting[1];
       if (outgoing === undefined || outgoing.parts === 1) return waiting;
       const isAwaited = waiting[1].length > 1;
-      if (this.#mayGoOn(outgoing, isAwaited) && outgoing.prepare(this.#onReady)) return waiting;
+      const isReady = this.#mayGoOn(outgoing, isAwaited) && outgoing.prepare(this.#onReady);
+      if (isReady && this.#deps.takePart(outgoing.parts - outgoing.sent)) return waiting;
     }
     return undefined;
   }

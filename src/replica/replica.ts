@@ -70,6 +70,8 @@ export class Replica {
 
   /** The limits allow another speculative transaction. */
   get hasCapacity(): boolean {
+    // Sessions that wait for capacity get their turn, and are told that the disks are full.
+    if (this.database.store.refusesWrites) return true;
     return (
       !this.database.store.awaitsCheckpoint &&
       this.#transactions < this.#limits.maxSpeculativeTransactions &&

@@ -17,6 +17,8 @@ export interface StateMachineDependencies extends CheckpointingDependencies {
    * log gets no times.
    */
   readonly wallClockMs?: () => number;
+  /** The free space on the disk of the log. Undefined: it is not known, and counts as enough. */
+  readonly freeDiskBytes?: () => number | undefined;
   /** Writes a trace line for each transaction. Undefined: there is no trace. */
   readonly trace?: TraceLine | undefined;
 }

@@ -197,6 +197,7 @@ export class SqlStateMachine implements CheckpointedMachine {
 
   transition(transition: Transition): void {
     this.#leadership.change(transition);
+    this.#applier.own.fullDisks.changed();
     this.#applier.own.proposals.goOn();
   }
 

@@ -96,6 +96,7 @@ export class Daemon {
       config,
       self: identity.id,
       raft,
+      machine,
       dial,
       signal: this.#stopping.signal,
       feedPiece: (request) => replication.feeds.piece(request),

@@ -13,6 +13,7 @@ import { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
 import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
+import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { createPageStore } from './create-page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
@@ -63,6 +64,7 @@ export async function createReplication(
     onStopped: (reason) => logger.error({ reason }, 'this server serves no databases any more'),
     onDeleted: () => raft.wantSnapshot(),
     wallClockMs: () => Date.now(),
+    freeDiskBytes: () => freeSpaceOf(directory.path)?.freeBytes,
     trace: trace.sql,
   });
   const feeds = await Feeds.open({

@@ -208,12 +208,13 @@ export class ClientSession {
     const ended = this.#halted ?? this.#lost;
     if (ended !== undefined) throw ended;
     const isNew = this.#session === undefined && this.#state === newState;
-    if (isNew && this.#sessions.follower.available && onlyReads(sql)) {
+    const mayFollow = (): boolean => isNew && this.#sessions.follower.available && onlyReads(sql);
+    if (mayFollow()) {
       const answer = await this.#askHere(question);
       if (answer !== undefined) return answer;
     }
     try {
-      return await this.#askLeader(question);
+      return await this.#askLeader(question, mayFollow);
     } catch (error) {
       // The next steps may count on a PRAGMA or a BEGIN without a condition.
       const halts =
@@ -244,7 +245,8 @@ export class ClientSession {
     }
   }
 
-  async #askLeader<T>({ ask, commits, reader }: Question<T>): Promise<T> {
+  async #askLeader<T>(question: Question<T>, mayFollow: () => boolean): Promise<T> {
+    const { ask, commits, reader } = question;
     for (let repetition = 0; ; repetition++) {
       const isPortable = this.portableState !== undefined;
       const { inTransaction } = this;
@@ -271,6 +273,10 @@ export class ClientSession {
         if (repetition === MAX_REPETITIONS || reader?.restart() === false)
           throw DqliteError.of('notLeader');
       }
+      // This server may have stepped down for lack of a quorum, and its data may be new enough.
+      const acceptsOld = this.#accepted.maxStalenessMs > 0;
+      const answer = acceptsOld && mayFollow() ? await this.#askHere(question) : undefined;
+      if (answer !== undefined) return answer;
     }
   }
 

@@ -80,6 +80,10 @@ export class PageStore {
   dataPages = 0;
   /** This server leads: while false, every attempt to write is refused with 10250 ("not leader"). */
   leading = false;
+  /** This server leads, but too many disks are full: see `Database.startVersion`. */
+  refusesWrites = false;
+  /** Whether the log can store a transaction of so many pages. */
+  logHasRoomFor: (pages: number) => boolean = () => true;
   /** All members of the cluster know transactions in parts. */
   takesParts = false;
 

@@ -1,4 +1,4 @@
-import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { Database } from '../../packages/client/src/database.ts';
@@ -7,25 +7,13 @@ import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.t
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { freePort, type ServerProcess } from '../support/server-process.ts';
 import { ciOnly } from '../support/settings.ts';
-import { smallFileSystem } from '../support/small-file-system.ts';
+import { fill, smallFileSystem } from '../support/small-file-system.ts';
 import { SqlConnection, WireFailure } from '../support/sql-connection.ts';
 
 t.setTimeout(240_000);
 
 /** The zeroed segments of a server take half of it. */
 const DISK_MIB = 48;
-
-/** Fills the file system. */
-function fill(path: string): void {
-  const file = openSync(path, 'w');
-  const bytes = Buffer.alloc(64 * 1024);
-  try {
-    for (;;) writeSync(file, bytes);
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
-  }
-  closeSync(file);
-}
 
 const insert = 'INSERT INTO t (body) VALUES (randomblob(65536))';
 

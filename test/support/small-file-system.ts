@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { closeSync, openSync, writeSync } from 'node:fs';
 import type { Test } from 'tap';
 import { temporaryDirectory } from './daemon.ts';
 
@@ -12,4 +13,16 @@ export async function smallFileSystem(t: Test, mebibytes: number): Promise<strin
   }
   t.teardown(() => void spawnSync('umount', ['-l', place]));
   return place;
+}
+
+/** Fills the file system with a file at this path. */
+export function fill(path: string): void {
+  const file = openSync(path, 'w');
+  const bytes = Buffer.alloc(64 * 1024);
+  try {
+    for (;;) writeSync(file, bytes);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
+  }
+  closeSync(file);
 }

@@ -7,9 +7,11 @@ import { anySignal } from '../../base/signals.ts';
 import type { ClusterView } from '../../gateway/ports/cluster-view.ts';
 import { type Config, electionTimeoutMs } from '../../operations/settings/config.ts';
 import type { MemberLog } from '../../protocol/responses.ts';
+import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { RaftNodeStatus } from '../consensus/raft-node.ts';
 import type { RaftThread } from '../raft-thread/raft-thread.ts';
+import { DataAge } from './data-age.ts';
 import { logsOfMembers } from './follower-watch.ts';
 import { LeaderInquiry } from './leader-inquiry.ts';
 import { NewestEntryQuestions } from './newest-entry.ts';
@@ -22,6 +24,7 @@ export interface ClusterViewDependencies extends Pick<ClusterView, 'feedPiece' |
   readonly config: Config;
   readonly self: ServerId;
   readonly raft: RaftThread;
+  readonly machine: SqlStateMachine;
   /** Connects to the other servers. */
   readonly dial: Dial;
   /** Aborted when this server stops. */
@@ -34,8 +37,10 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const { consensus } = raft;
   const inquiry = new LeaderInquiry({ self, consensus, clock: nodeClock, dial, signal });
   const newestEntry = new NewestEntryQuestions({ consensus, dial, signal });
+  const age = watchDataAge(deps);
   return {
     report,
+    currentAt: () => age.currentAt,
     feedPiece: deps.feedPiece,
     newestEntry: () => newestEntry.ask(),
     serverAt: async (address) => {
@@ -58,6 +63,21 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
       return memberLogs(config, status);
     },
   };
+}
+
+function watchDataAge({ dial, machine, raft, signal }: ClusterViewDependencies): DataAge {
+  const { consensus } = raft;
+  // It has a connection of its own, because a question cancels the one before on the same connection.
+  const questions = new NewestEntryQuestions({ consensus, dial, signal });
+  const newestEntry = () => questions.ask();
+  const age = new DataAge({ clock: nodeClock, consensus, machine, newestEntry });
+  const stopListening = machine.listen({ transition: () => age.refresh() });
+  signal.addEventListener('abort', () => {
+    stopListening();
+    age.stop();
+  });
+  age.start();
+  return age;
 }
 
 /** How well the logs of the members follow the log of this server. Empty unless this server leads. */

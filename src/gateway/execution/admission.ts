@@ -48,5 +48,5 @@ export function* admitElsewhere(
     yield* writeAccess.takeFor(version);
   } else if (writeAccess.holdsLock) yield* writeAccess.untilHandedOver();
   if (!conditions.proven) yield* conditions.untilProven();
-  conditions.dependOn((version ?? database.head).number);
+  conditions.dependOn((version ?? database.startVersion).number);
 }

@@ -53,7 +53,7 @@ export class MovedTransaction {
     try {
       // The main thread may have stopped a write before SQLite could compare the versions.
       if (writeAccess.holdsLock) writeAccess.checkUnchanged(chosen);
-      const version = chosen ?? database.head;
+      const version = chosen ?? database.startVersion;
       conditions.dependOn(version.number);
       database.pin(version);
       pinned = version;
@@ -134,7 +134,7 @@ export class MovedTransaction {
   #next(text: BoundText, how: ThreadRun, stopped?: Stopped): ThreadCall {
     const call = this.#call;
     assert(call !== undefined, 'a thread holds the transaction');
-    this.#version ??= this.#context.database.head;
+    this.#version ??= this.#context.database.startVersion;
     const job = longStatement(this.#context, text, this.#version, how, stopped);
     call.running.next({ ...job, transaction: [] });
     return call;

@@ -100,7 +100,7 @@ export function* readOnThread(
 export function* inspectOnThread(context: ExecutionContext, text: BoundText): Steps<ThreadAnswer> {
   const how = { kind: 'inspect', rows: false } as const;
   const call = yield* startOnThread(context, (state) => ({
-    ...longStatement(context, text, context.database.head, how),
+    ...longStatement(context, text, context.database.startVersion, how),
     state,
   }));
   try {

@@ -1,4 +1,4 @@
-import type { ServerId } from '../../base/ids.ts';
+import type { Instant, ServerId } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Founding, Report } from '../../protocol/report.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -20,6 +20,8 @@ export interface ClusterView {
    * `notLeader` when no leader answers in time, or when the leader does not know this question.
    */
   newestEntry(): Promise<EntryName>;
+  /** Everything that was acknowledged before this instant is applied here. Absent: only reads find that out. */
+  currentAt?(): Instant;
   /**
    * How far the log of each member is. Empty unless this server leads. Rejects with a DqliteError when this server
    * stops.

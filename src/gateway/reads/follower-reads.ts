@@ -10,7 +10,7 @@ import { SharedQuestion } from './shared-question.ts';
 export interface FollowerReadsDependencies {
   readonly clock: Clock;
   readonly consensus: Pick<Consensus, 'untilApplied'>;
-  readonly cluster: Pick<ClusterView, 'newestEntry'>;
+  readonly cluster: Pick<ClusterView, 'currentAt' | 'newestEntry'>;
   /** How long a question may take, with the time until its answer is applied here. */
   readonly limitMs: number;
 }
@@ -49,7 +49,8 @@ export class FollowerReads {
    * left, on the clock of this server alone: no other clock and no delay of the network can make the data older.
    */
   isNewerThan(ageMs: number): boolean {
-    const age = this.#deps.clock.now() - this.#currentAt;
+    const { clock, cluster } = this.#deps;
+    const age = clock.now() - Math.max(this.#currentAt, cluster.currentAt?.() ?? this.#currentAt);
     const isNewer = age <= ageMs;
     if (isNewer && age > Math.min(ageMs / 2, REFRESH_MS) && !this.#question.underWay) {
       this.#question.wait(nobody);

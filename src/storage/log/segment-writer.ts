@@ -4,6 +4,7 @@ import { crc } from '../disk/crc.ts';
 import { blockBytes, type Disk, type LogFile } from '../disk/disk.ts';
 import type { Space } from '../disk/space.ts';
 import type { StallWatch } from '../disk/stall-watch.ts';
+import { DiskFullError } from '../errors.ts';
 import {
   batchBytes,
   batchHeadersBytes,
@@ -111,27 +112,40 @@ export class SegmentWriter {
     this.#filled = segmentHeaderBytes;
   }
 
-  /** Writes one batch; `hasCapacityFor` must be true for it. Wait for a call to end before the next. */
-  append(entries: readonly Entry[]): Promise<void> {
+  /**
+   * Writes one batch; `hasCapacityFor` must be true for it. Wait for a call to end before the next.
+   * Returns false when the batch goes beyond the zeros and the disk is full. The segment may end
+   * with a part of the batch then, and must be finished.
+   */
+  async append(entries: readonly Entry[]): Promise<boolean> {
     const current = this.#current;
     const size = batchBytes(entries);
     assert(current !== undefined && leavesValidRest(current, size), 'no capacity for this batch');
     assert(batchHeadersBytes(entries) <= batchBytesLimit, 'too many entries for one batch');
-    return this.#filled + size <= this.#buffer.length
-      ? this.#appendInOne(entries, current, size)
-      : this.#appendInChunks(entries, current, size);
+    if (this.#filled + size <= this.#buffer.length)
+      return this.#appendInOne(entries, current, size);
+    await this.#appendInChunks(entries, current, size);
+    return true;
   }
 
-  async #appendInOne(entries: readonly Entry[], current: Current, size: number): Promise<void> {
+  async #appendInOne(entries: readonly Entry[], current: Current, size: number): Promise<boolean> {
     const start = this.#filled;
     const dataStart = start + batchHeadersBytes(entries);
     this.#filled = dataStart;
     for (const { data } of entries) this.#filled += data.copy(this.#buffer, this.#filled);
     const dataCrc = this.#crc(this.#buffer.subarray(dataStart, this.#filled), 0);
     encodeBatchHeader(entries, dataCrc, this.#buffer.subarray(start));
-    await this.#writeFilled(current, floorToBlock(current.usedBytes));
+    const { usedBytes, zeroedBytes } = current;
+    const prefersSpare = usedBytes > segmentHeaderBytes && usedBytes + size > zeroedBytes;
+    try {
+      await this.#writeFilled(current, floorToBlock(usedBytes), !prefersSpare);
+    } catch (error) {
+      if (prefersSpare && error instanceof DiskFullError) return false;
+      throw error;
+    }
     current.usedBytes += size;
     this.#keepLastBlock();
+    return true;
   }
 
   /** Writes a batch that is larger than the buffer: a batch with one large entry. */
@@ -157,10 +171,10 @@ export class SegmentWriter {
   }
 
   /** Writes the content of the buffer, with zeros up to the end of its last block. */
-  #writeFilled(current: Current, fileOffset: number): Promise<void> {
+  #writeFilled(current: Current, fileOffset: number, waitsForSpace = true): Promise<void> {
     const end = ceilToBlock(this.#filled);
     this.#buffer.fill(0, this.#filled, end);
-    return this.#write(current, this.#buffer.subarray(0, end), fileOffset);
+    return this.#write(current, this.#buffer.subarray(0, end), fileOffset, waitsForSpace);
   }
 
   /** Ends the present segment and returns it: the caller closes its file. Undefined when there is none. */
@@ -171,15 +185,21 @@ export class SegmentWriter {
   }
 
   /**
-   * Waits for space if necessary. The device can be full even in a zeroed segment: when the segment was lengthened, or the
+   * The device can be full even in a zeroed segment: when the segment was lengthened, or the
    * file system copies blocks instead of overwriting them.
    */
-  async #write({ file, path }: Current, bytes: Buffer, offset: number): Promise<void> {
+  async #write(
+    { file, path }: Current,
+    bytes: Buffer,
+    offset: number,
+    waitsForSpace = true,
+  ): Promise<void> {
+    const write = (): Promise<void> => {
+      this.#watch.begin(path);
+      return file.writeDurably(bytes, offset);
+    };
     try {
-      await this.#space.patiently(() => {
-        this.#watch.begin(path);
-        return file.writeDurably(bytes, offset);
-      });
+      await (waitsForSpace ? this.#space.patiently(write) : write());
     } finally {
       this.#watch.end();
     }

@@ -91,9 +91,19 @@ export class Segments {
         this.finishCurrent();
         await this.#writer.begin(await this.#spares.take(), sizeBytes);
       }
-      await this.#writer.append(batch);
+      if (!(await this.#writer.append(batch))) await this.#appendToSpare(batch, sizeBytes);
       this.#next = (this.#next + batch.length) as Index;
     }
+  }
+
+  /** The open segment cannot grow on a full disk, but the blocks of a spare one are allocated. */
+  async #appendToSpare(batch: readonly Entry[], sizeBytes: number): Promise<void> {
+    this.finishCurrent();
+    // Closing cuts off the torn batch, which recovery accepts only at the very end of the log.
+    await this.settled();
+    await this.#writer.begin(await this.#spares.take(), sizeBytes);
+    const isWritten = await this.#writer.append(batch);
+    assert(isWritten, 'the first batch of a segment waits for space');
   }
 
   /** Ends the open segment, if there is one, and starts to close it. `settled` resolves when it is closed. */

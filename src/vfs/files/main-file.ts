@@ -237,7 +237,7 @@ export class MainFile {
     if (level >= lockLevel.shared && this.#level < lockLevel.shared) {
       if (this.database.closed) return resultCode.leadershipLost;
       if (this.#isConcurrent) this.#pin(this.#ownVersion());
-      else this.#pin(this.startsOnHead ? this.database.head : this.database.committed);
+      else this.#pin(this.startsOnHead ? this.database.startVersion : this.database.committed);
       this.#level = lockLevel.shared;
     }
     if (level >= lockLevel.reserved && this.#level < lockLevel.reserved) {

@@ -43,8 +43,10 @@ export interface PagedDatabase {
   writer: OpenWrite | undefined;
   /** The version that plain reads see. */
   readonly committed: Version;
-  /** The version that writes and explicit transactions see. */
+  /** The version on which the next write builds. */
   readonly head: Version;
+  /** The version that writes and explicit transactions see. Normally it is the head. */
+  readonly startVersion: Version;
   pin(version: Version): void;
   unpin(version: Version): void;
   /** Content of a page in `version`. Undefined: the page was never written. `mayWait`: see `BufferPool.page`. */

@@ -111,6 +111,10 @@ export class DatabaseView implements PagedDatabase {
     return this.committed;
   }
 
+  get startVersion(): Version {
+    return this.committed;
+  }
+
   get writing(): boolean {
     return this.writer !== undefined;
   }

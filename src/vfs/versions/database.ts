@@ -112,6 +112,14 @@ export class Database implements PagedDatabase {
     return this.#head;
   }
 
+  /**
+   * What a new transaction sees. On full disks the head may not be committed for a long time, and
+   * nobody can write on top of it. A transaction that read it would only have to wait.
+   */
+  get startVersion(): Version {
+    return this.store.refusesWrites ? this.#committed : this.#head;
+  }
+
   /** A number that changes with the schema of the head. See also `schemaEpoch`. */
   get schemaCookie(): number {
     const pageOne = this.page(1, this.#head);

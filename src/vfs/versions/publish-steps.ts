@@ -33,6 +33,8 @@ export function* publishWritten(
     if (!isCompared && base !== database.headVersion) {
       throw DqliteError.fromSqlite(resultCode.busySnapshot, 'database is locked');
     }
+    const changedPages = transactions.reduce((sum, { pages }) => sum + pages.length, 0);
+    checkRoom(database, changedPages);
     for (const transaction of transactions) {
       const { deletion, pageCount, pages } = transaction;
       draft = database.draft();
@@ -60,6 +62,7 @@ export function* publishContent(database: Database, slots: readonly number[]): P
   const draft = database.draft();
   let published: SpeculativeTransaction | undefined;
   try {
+    checkRoom(database, slots.length);
     for (const [at, slot] of slots.entries()) {
       if (at > 0 && at % pagesPerStep === 0) yield undefined;
       draft.put(at + 1, slot);
@@ -69,6 +72,11 @@ export function* publishContent(database: Database, slots: readonly number[]): P
   } finally {
     if (published === undefined) draft.forget();
   }
+}
+
+/** Refuses a transaction that the log cannot store, while nothing of it is proposed yet. */
+function checkRoom({ store }: Database, pages: number): void {
+  if (!store.logHasRoomFor(pages)) throw DqliteError.of('diskFull');
 }
 
 /** Gives a database pages that stay in the checkpoint. Before, it has only its first page. */

@@ -1,4 +1,4 @@
-import { DqliteError } from '../../../base/errors.ts';
+import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import { partlyCommitted, TransactionLost } from '../../../sessions/outcomes.ts';
 import { placeOf } from '../body/place.ts';
@@ -52,7 +52,9 @@ function lineEndHint(message: string, sql: string): string {
 export function failureOf(error: unknown, details: HttpError['details'] = {}): HttpError {
   if (error instanceof HttpError) return error;
   const { code, extended_code, message } = toldError(error, false);
-  return new HttpError(statusOf(code), extended_code ?? code, message, details);
+  // SQLITE_FULL also stands for limits that the request has exceeded, which no later attempt cures.
+  const status = message === errorTable.diskFull.message ? 503 : statusOf(code);
+  return new HttpError(status, extended_code ?? code, message, details);
 }
 
 /** The request has left a transaction open. */

@@ -1,0 +1,45 @@
+import t from 'tap';
+import { DataAge } from '../../../src/cluster/members/data-age.ts';
+import { VirtualClock } from '../../sim/virtual-clock.ts';
+
+function world() {
+  const clock = new VirtualClock();
+  const machine = { appliedIndex: 5, follows: true, leadingTerm: undefined as number | undefined };
+  const state = { lease: false };
+  const answers: ((entry: { index: number }) => void)[] = [];
+  const age = new DataAge({
+    clock,
+    machine,
+    consensus: { latest: { leader: { id: 1n } }, leaseHeld: () => state.lease },
+    newestEntry: () => new Promise((resolve) => answers.push(resolve as never)),
+  } as never);
+  const runUntil = async (ms: number) => {
+    await Promise.resolve();
+    while (clock.runNext(ms));
+  };
+  return { age, answers, machine, runUntil, state };
+}
+
+t.test('a follower counts from its question, once it has applied the answer', async (t) => {
+  const { age, answers, machine, runUntil } = world();
+  await runUntil(100);
+  age.start();
+  await runUntil(2500);
+  t.equal(answers.length, 1, 'a slow leader is not asked again');
+  answers[0]?.({ index: 6 });
+  await runUntil(2600);
+  t.equal(age.currentAt, Number.NEGATIVE_INFINITY);
+  machine.appliedIndex = 6;
+  t.equal(age.currentAt, 100);
+});
+
+t.test('the data of a leader is current only while it holds the lease', async (t) => {
+  const { age, machine, runUntil, state } = world();
+  Object.assign(machine, { follows: false, leadingTerm: 2 });
+  state.lease = true;
+  age.start();
+  await runUntil(2500);
+  state.lease = false;
+  await runUntil(9000);
+  t.equal(age.currentAt, 2000);
+});

@@ -1,0 +1,29 @@
+import t from 'tap';
+import { connect } from '../../packages/client/src/database.ts';
+import { TestCluster } from '../support/test-cluster.ts';
+import { until } from '../support/until.ts';
+
+t.setTimeout(120_000);
+
+for (const survivor of ['leader', 'follower']) {
+  t.test(`a ${survivor} that has never served a read honours max-staleness`, async (t) => {
+    const cluster = await TestCluster.of(t, 3);
+    const database = await connect({ servers: cluster.addresses, database: 'app' });
+    await database.exec('CREATE TABLE t (a); INSERT INTO t VALUES (42)');
+    database.close();
+    await cluster.untilApplied();
+    const leader = await cluster.leader();
+    const kept = cluster.nodes.find((node) => (node === leader) === (survivor === 'leader'));
+    await Promise.all(cluster.nodes.map((node) => node !== kept && node.process.kill()));
+    const url = `http://${kept?.address}/app?format=csv&max-staleness=10m`;
+    // The first read meets a leader that has not noticed the loss, if its lease has ended by then.
+    for (const _ of [1, 2]) {
+      const answer = await fetch(url, { method: 'POST', body: 'SELECT a FROM t' });
+      t.match(await answer.text(), /^a\s+42\s*$/);
+      await until(
+        async () => kept !== undefined && (await cluster.status(kept)).leader === undefined,
+        () => 'the survivor knows no leader',
+      );
+    }
+  });
+}
