@@ -1,12 +1,14 @@
 /*
  * A short pattern can take seconds and hundreds of megabytes to compile: repetitions multiply,
- * `\pL` stands for hundreds of ranges, and `(?i)` visits every character of a range. re2js cannot
- * be interrupted meanwhile, so we compute an upper bound from the text before it sees the pattern.
+ * `\pL` stands for hundreds of ranges, `(?i)` visits every character of a range, and parts of the
+ * parser take quadratic time. re2js cannot be interrupted meanwhile, so we bound each of these from
+ * the text before it sees the pattern.
  * The bound need not hold past a syntax error, because re2js stops there.
  */
 
-/** Upper bounds for compiling a pattern. */
+/** The cost of compiling a pattern. */
 export interface PatternCost {
+  /** Never less than the program has. */
   readonly instructions: number;
   /** In the units of `workLimits`. */
   readonly work: number;
@@ -16,8 +18,20 @@ export interface PatternCost {
 
 /** The work for each character of a pattern, which also covers `costOfPattern` itself. */
 export const workPerCharacter = 1000;
-const workPer = { instruction: 1000, range: 30, parsedRange: 300, foldedCharacter: 100 } as const;
-const bytesPer = { instruction: 300, parsedRange: 32 } as const;
+const workPer = {
+  instruction: 1000,
+  optionalCopy: 2000,
+  range: 30,
+  parsedRange: 300,
+  foldedCharacter: 100,
+  /** The parser copies the content of a group into the enclosing one. */
+  characterInGroup: 60,
+  /** It removes a common prefix from two alternatives one piece at a time, copying the rest. */
+  pairOfPieces: 80,
+  /** At each `[:` in a class, it searches the rest of the pattern for `:]`. */
+  searchedCharacter: 5,
+} as const;
+const bytesPer = { instruction: 300, optionalCopy: 900, parsedRange: 32 } as const;
 
 /** The most ranges in a Unicode class such as `\pL`, and in any other named class such as `\w`. */
 const rangesIn = { unicodeClass: 1000, namedClass: 8 } as const;
@@ -61,6 +75,16 @@ interface Size {
   ranges: number;
 }
 
+/** An open group, or the whole pattern. */
+interface Scope {
+  readonly at: number;
+  readonly totalBefore: Size;
+  /** The tokens of the current alternative, not counting literal characters. */
+  pieces: number;
+  /** The same for the previous alternative, if there is one. */
+  piecesBefore?: number;
+}
+
 type Groups = Partial<Record<string, string>>;
 
 /** Takes time linear in the length of the pattern. */
@@ -73,14 +97,15 @@ class Estimate {
   #at = 0;
   /** Every program has instructions for failure and for a match, and may have an empty one. */
   readonly #total: Size = { instructions: 3, ranges: 0 };
-  /** The total at the start of each open group. */
-  readonly #groups: Size[] = [];
+  #scope: Scope = { at: 0, totalBefore: { ...this.#total }, pieces: 0 };
+  readonly #outerScopes: Scope[] = [];
   /** The total before the operand to which a repetition would apply. */
   #operandStart: Size = { ...this.#total };
   /** Stays true after the first `(?i`, wherever its scope ends. */
   #ignoresCase = false;
   #parsedRanges = 0;
-  #foldedCharacters = 0;
+  #optionalCopies = 0;
+  #parserWork = 0;
 
   constructor(pattern: string) {
     this.#pattern = pattern;
@@ -88,6 +113,7 @@ class Estimate {
 
   cost(): PatternCost {
     while (this.#at < this.#pattern.length) this.#readToken();
+    this.#endAlternative();
     const { instructions, ranges } = this.#total;
     return {
       instructions,
@@ -96,14 +122,19 @@ class Estimate {
         instructions * workPer.instruction +
         ranges * workPer.range +
         this.#parsedRanges * workPer.parsedRange +
-        this.#foldedCharacters * workPer.foldedCharacter,
-      bytes: instructions * bytesPer.instruction + this.#parsedRanges * bytesPer.parsedRange,
+        this.#optionalCopies * workPer.optionalCopy +
+        this.#parserWork,
+      bytes:
+        instructions * bytesPer.instruction +
+        this.#optionalCopies * bytesPer.optionalCopy +
+        this.#parsedRanges * bytesPer.parsedRange,
     };
   }
 
   #readToken(): void {
     const [text, groups] = this.#read(tokenSyntax);
     const { bracket, flags, flagsEnd, max, min, quoted } = groups;
+    if (/^[\\[(.^$*+?{]/.test(text)) this.#scope.pieces++;
     if (quoted !== undefined) for (const _ of quoted) this.#addOperand(this.#rangesOf({}));
     else if (flags !== undefined) {
       this.#ignoresCase ||= flags.includes('i');
@@ -111,8 +142,9 @@ class Estimate {
     } else if (min !== undefined) this.#repeat(Number(min), Number(max ?? min));
     else if (bracket !== undefined) this.#addOperand(this.#readClass());
     else if (text === '(') this.#openGroup();
-    else if (text === ')') this.#operandStart = this.#groups.pop() ?? this.#operandStart;
-    else if ('|*+?'.includes(text)) this.#total.instructions += 2;
+    else if (text === ')') this.#closeGroup();
+    else if (text === '|') this.#endAlternative();
+    else if ('*+?'.includes(text)) this.#total.instructions += 2;
     else this.#addOperand(this.#rangesOf(groups));
   }
 
@@ -120,10 +152,17 @@ class Estimate {
   #readClass(): number {
     let ranges = 1;
     // A bracket in the first place is a member of the class.
-    do ranges += this.#rangesOf(this.#read(classItemSyntax)[1]);
-    while (this.#at < this.#pattern.length && this.#pattern[this.#at] !== ']');
+    do {
+      if (this.#pattern.startsWith('[:', this.#at)) this.#searchRest();
+      ranges += this.#rangesOf(this.#read(classItemSyntax)[1]);
+    } while (this.#at < this.#pattern.length && this.#pattern[this.#at] !== ']');
     this.#at++;
     return ranges;
+  }
+
+  #searchRest(): void {
+    const isNamedClass = /^\[:\^?[a-z]+:\]/.test(this.#pattern.slice(this.#at, this.#at + 12));
+    if (!isNamedClass) this.#parserWork += this.#pattern.length * workPer.searchedCharacter;
   }
 
   #rangesOf({ high, named, unicode }: Groups): number {
@@ -132,7 +171,7 @@ class Estimate {
     else if (named !== undefined) ranges = rangesIn.namedClass;
     else if (this.#ignoresCase) {
       const span = high === undefined ? 1 : Math.min(highestValueOf(high), lastFolded);
-      this.#foldedCharacters += span;
+      this.#parserWork += span * workPer.foldedCharacter;
       ranges += Math.min(Math.ceil(span / charactersPerFoldedRange) + 2, maxFoldedRanges);
     }
     if (ranges > 1) this.#parsedRanges += ranges;
@@ -146,8 +185,27 @@ class Estimate {
   }
 
   #openGroup(): void {
-    this.#groups.push({ ...this.#total });
+    this.#outerScopes.push(this.#scope);
+    this.#scope = { at: this.#at, totalBefore: { ...this.#total }, pieces: 0 };
     this.#total.instructions += 3;
+  }
+
+  #closeGroup(): void {
+    const [inner, outer] = [this.#scope, this.#outerScopes.pop()];
+    if (outer === undefined) return;
+    if (inner.piecesBefore === undefined) outer.pieces += inner.pieces;
+    else this.#endAlternative();
+    this.#parserWork += (this.#at - inner.at) * workPer.characterInGroup;
+    this.#operandStart = inner.totalBefore;
+    this.#scope = outer;
+  }
+
+  #endAlternative(): void {
+    const scope = this.#scope;
+    this.#parserWork += scope.pieces * (scope.piecesBefore ?? 0) * workPer.pairOfPieces;
+    scope.piecesBefore = scope.pieces;
+    scope.pieces = 0;
+    this.#total.instructions += 2;
   }
 
   #repeat(min: number, max: number): void {
@@ -155,6 +213,7 @@ class Estimate {
     const [total, start] = [this.#total, this.#operandStart];
     // Each optional copy takes one more instruction, and a loop two.
     const choices = Math.max(0, copies - min) + 2;
+    this.#optionalCopies += choices;
     total.instructions += (copies - 1) * (total.instructions - start.instructions) + choices;
     total.ranges += (copies - 1) * (total.ranges - start.ranges);
   }

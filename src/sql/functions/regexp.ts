@@ -63,7 +63,7 @@ export class RegexpFunction implements ScalarFunction {
     const { bytes, instructions, work } = costOfPattern(pattern);
     if (instructions > patternLimits.instructions || work > patternLimits.work) {
       throw sqlError(
-        'REGEXP pattern too large: use fewer or smaller counted repetitions and Unicode classes',
+        'REGEXP pattern too large: use fewer counted repetitions, Unicode classes or nested groups',
       );
     }
     call.spend(work);

@@ -73,6 +73,9 @@ t.test('a pattern that would take too long or too much memory is refused', async
     `(${'a'.repeat(200)})(?i){999}`,
     `(?i)${'[B-\\x{1e942}]'.repeat(100)}`,
     '\\pL'.repeat(16_000),
+    `${'(?:a.'.repeat(8000)}${')'.repeat(8000)}`,
+    `${'.'.repeat(20_000)}a|${'.'.repeat(20_000)}b`,
+    `[${'[:'.repeat(20_000)}a]`,
     `[+-[:alpha:]${'a{999}'.repeat(200)}]`,
   ]) {
     const answer = await client.query("SELECT '' REGEXP ?", pattern);
