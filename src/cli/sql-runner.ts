@@ -32,14 +32,14 @@ const RETRY_PAUSE_MS = 100;
  * settings. `SessionState` says which statements fail instead.
  */
 export class SqlRunner {
+  readonly database: string;
   readonly #servers: ServerList;
-  readonly #database: string;
   readonly #state = new SessionState();
   #connection: DatabaseConnection | undefined;
 
   constructor(servers: readonly string[], database: string, dial: Dial = connectTo) {
     this.#servers = new ServerList(servers, dial);
-    this.#database = database;
+    this.database = database;
   }
 
   get inTransaction(): boolean {
@@ -59,11 +59,11 @@ export class SqlRunner {
   async connect(signal: AbortSignal | undefined): Promise<DatabaseConnection> {
     if (this.#connection?.usable === true) return this.#connection;
     const leader = await connectToLeader(this.#servers, signal, REFUSED_FOR_MS);
-    const connection = await DatabaseConnection.open(leader, this.#database, signal).catch(
-      (error) => {
-        throw notExecuted(error);
-      },
-    );
+    const connection = await DatabaseConnection.open(leader, this.database, signal, {
+      textsWithNul: true,
+    }).catch((error) => {
+      throw notExecuted(error);
+    });
     this.#connection = connection;
     await this.#state.moveTo(connection, signal);
     return connection;

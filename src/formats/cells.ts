@@ -60,5 +60,6 @@ export function jsonString(text: string): Text {
 /** Prints a float as SQLite does: always with a decimal point or an exponent. */
 function floatText(value: number, infinity: string): string {
   if (!Number.isFinite(value)) return value > 0 ? infinity : `-${infinity}`;
+  if (Object.is(value, -0)) return '-0.0';
   return Number.isInteger(value) && Math.abs(value) < 1e21 ? `${value}.0` : String(value);
 }

@@ -11,6 +11,16 @@ export interface DumpSource {
     isLong?: boolean,
   ): Promise<unknown>;
   write(piece: string | Buffer): Promise<void>;
+  /** Called before anything is written, if there is nothing to dump. Throws if that is a mistake. */
+  checkEmpty(): Promise<void>;
+}
+
+/** What a dump contains. */
+export interface DumpOptions {
+  /** Names or patterns. Without any, the whole database is dumped. */
+  readonly tables: readonly string[];
+  /** Rowids are written even where loading the rows in order would assign the same ones. */
+  readonly preservesRowids: boolean;
 }
 
 interface SchemaEntry {
@@ -21,8 +31,12 @@ interface SchemaEntry {
 }
 
 /** Writes the database, or some of its tables, as a script that `sqlite3` and `dqlited sql` read. */
-export async function dumpAsSql(source: DumpSource, tables: readonly string[]): Promise<void> {
+export async function dumpAsSql(
+  source: DumpSource,
+  { preservesRowids, tables }: DumpOptions,
+): Promise<void> {
   const entries = await schemaOf(source, tables);
+  if (entries.length === 0) await source.checkEmpty();
   const hasVirtual = entries.some(({ isVirtual }) => isVirtual);
   await source.write('PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n');
   if (hasVirtual) await source.write('PRAGMA writable_schema=ON;\n');
@@ -30,7 +44,7 @@ export async function dumpAsSql(source: DumpSource, tables: readonly string[]): 
     await source.write(creationOf(entry, tables));
     if (entry.type !== 'table' || entry.isVirtual) continue;
     const filter = entry.name === 'sqlite_sequence' ? isOneOf('name', tables) : '1';
-    await dumpRows(source, entry.name, filter);
+    await dumpRows(source, entry.name, filter, preservesRowids);
   }
   if (hasVirtual) await source.write('PRAGMA writable_schema=RESET;\n');
   await source.write('COMMIT;\n');
@@ -72,13 +86,30 @@ function creationOf({ isVirtual, name, sql }: SchemaEntry, tables: readonly stri
   return `${sql.slice(0, span?.end)};\n`;
 }
 
-async function dumpRows(source: DumpSource, table: string, filter: string): Promise<void> {
+async function dumpRows(
+  source: DumpSource,
+  table: string,
+  filter: string,
+  preservesRowids: boolean,
+): Promise<void> {
   const columns: string[] = [];
+  const taken = new Set<string>();
   await source.query(
-    `SELECT name FROM pragma_table_xinfo(${quotedText(table)}, 'main') WHERE hidden = 0`,
-    ([name]) => void columns.push(quotedName(textIn(name))),
+    `SELECT name, hidden FROM pragma_table_xinfo(${quotedText(table)}, 'main')`,
+    ([name, hidden]) => {
+      taken.add(textIn(name).toLowerCase());
+      if (textIn(hidden) === '0') columns.push(quotedName(textIn(name)));
+    },
   );
-  const start = Buffer.from(`INSERT INTO ${quotedName(table)} VALUES(`);
+  // If columns have taken all three names, nothing can refer to the rowid.
+  const rowid = ['rowid', '_rowid_', 'oid'].find((name) => !taken.has(name));
+  const writesRowid =
+    rowid !== undefined &&
+    (await hasHiddenRowid(source, table)) &&
+    (preservesRowids || (await wouldBeRenumbered(source, table, rowid)));
+  if (writesRowid) columns.unshift(rowid);
+  const names = writesRowid ? `(${columns.join()})` : '';
+  const start = Buffer.from(`INSERT INTO ${quotedName(table)}${names} VALUES(`);
   await source.query(
     `SELECT ${columns.map(literalOf).join(', ')} FROM main.${quotedName(table)} NOT INDEXED WHERE ${filter}`,
     (row) => {
@@ -87,6 +118,38 @@ async function dumpRows(source: DumpSource, table: string, filter: string): Prom
     },
     true,
   );
+}
+
+/** Whether a user's table has a rowid that is not an INTEGER PRIMARY KEY. */
+async function hasHiddenRowid(source: DumpSource, table: string): Promise<boolean> {
+  if (table.startsWith('sqlite_')) return false;
+  const name = quotedText(table);
+  // Any other primary key has an index. Only in a table with rowids does that index list the rowid.
+  return holds(
+    source,
+    `SELECT NOT EXISTS (SELECT 1 FROM pragma_table_xinfo(${name}, 'main') WHERE pk) OR EXISTS (
+       SELECT 1 FROM pragma_index_list(${name}, 'main') AS list, pragma_index_xinfo(list.name, 'main')
+       WHERE origin = 'pk' AND cid = -1)`,
+  );
+}
+
+/**
+ * A full-text index, a view or an application may refer to rowids, and the schema does not always
+ * show that. So they are written unless they are 1, 2, 3 and so on, which a load assigns by itself.
+ */
+function wouldBeRenumbered(source: DumpSource, table: string, rowid: string): Promise<boolean> {
+  const of = (aggregate: string): string => `(SELECT ${aggregate} FROM main.${quotedName(table)})`;
+  const sql = `SELECT ${of(`min(${rowid})`)} <> 1 OR ${of(`max(${rowid})`)} <> ${of('count(*)')}`;
+  return holds(source, sql, true);
+}
+
+async function holds(source: DumpSource, sql: string, isLong = false): Promise<boolean> {
+  let answer = '';
+  const take = ([value]: readonly Value[]): void => {
+    answer = textIn(value);
+  };
+  await source.query(sql, take, isLong);
+  return answer === '1';
 }
 
 const comma = Buffer.from(',');

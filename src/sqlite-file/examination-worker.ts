@@ -15,9 +15,9 @@ async function examine(): Promise<void> {
   const sqlite = await OverlaySqlite.load();
   let given: OverlayFile | undefined;
   try {
-    const examined = new ExaminedFile(sqlite, path, name);
-    const { image, missing } = examined;
-    if (missing.length > 0 && !force) {
+    const examined = new ExaminedFile(sqlite, path, name, true);
+    const { conversions, image, missing } = examined;
+    if (!(force || missing.every(({ isVirtualTable }) => isVirtualTable))) {
       throw new Failure(
         `${name} needs ${describeMissing(missing)}, which dqlited lacks: \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it`,
       );
@@ -26,7 +26,7 @@ async function examine(): Promise<void> {
     if (image === undefined) examined.check(isQuick);
     const { file, pageCount } = image ?? examined.rebuild();
     given = file;
-    tell({ type: 'image', image: { overlay: file.state, pageCount, missing } });
+    tell({ type: 'image', image: { overlay: file.state, pageCount, missing, conversions } });
     if (image !== undefined) examined.check(isQuick);
   } finally {
     sqlite.close(given);

@@ -3,6 +3,7 @@ import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
 import { quotedName } from '../formats/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { isAddedByServers, type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';
@@ -27,6 +28,8 @@ export class DamagedFile extends Failure {
 
 /** A user's file that SQLite has opened. `name` is its path as the user has typed it. */
 export class ExaminedFile {
+  /** What was changed to make a file of libSQL usable, for the user. */
+  readonly conversions: string[] = [];
   readonly #sqlite: OverlaySqlite;
   readonly #name: string;
   readonly #file: OverlayFile;
@@ -35,9 +38,10 @@ export class ExaminedFile {
 
   /**
    * Takes the write-ahead log into the file, or rolls its hot journal back, and reads the schema.
+   * @param isImported what only libSQL understands is converted, in the overlay
    * @throws UsageError when it is no database that a server can have, Failure when it is damaged
    */
-  constructor(sqlite: OverlaySqlite, path: string, name: string) {
+  constructor(sqlite: OverlaySqlite, path: string, name: string, isImported = false) {
     this.#sqlite = sqlite;
     this.#name = name;
     const file = sqlite.file(path);
@@ -48,12 +52,19 @@ export class ExaminedFile {
     this.#refuseUtf16();
     this.#database = this.#explained(() => {
       const database = sqlite.connect(path);
+      if (isImported && !this.#isCutOff()) this.conversions.push(...removeRandomRowids(database));
       database.exec(`PRAGMA cache_size=-${cacheKibibytes}; PRAGMA wal_checkpoint`);
       return database;
     });
     this.#refuseUtf16();
     if (file.state.sizeBytes < this.#sizeBytes()) throw this.#cutOff();
     this.#features = this.#explained(() => new MissingFeatures(sqlite.api, this.#database));
+    if (!isImported) return;
+    // The stand-in for libsql_vector_idx returns NULL, which is also the key that servers compute.
+    this.#explained(() => {
+      this.conversions.push(...convertVectorIndexes(this.#database));
+      this.#database.exec('PRAGMA wal_checkpoint');
+    });
   }
 
   /** What the schema needs, and the servers lack. */
@@ -162,15 +173,20 @@ export class ExaminedFile {
       if (this.#sqlite.failure !== undefined) throw this.#sqlite.failure;
       if (!(error instanceof this.#sqlite.api.SQLite3Error)) throw error;
       if (error.resultCode === notADatabase) throw this.#otherFormat();
-      const header = this.#header();
-      // The page size 65536 is written as 1.
-      const pageSize = header.readUInt16BE(16) === 1 ? 65_536 : header.readUInt16BE(16);
-      if (this.#file.state.sizeBytes < pageSize * header.readUInt32BE(28)) throw this.#cutOff();
+      if (this.#isCutOff()) throw this.#cutOff();
       throw new DamagedFile(
         this.#name,
         error.message.replace(/^SQLITE_\w+: (sqlite3 result code \d+: )?/, ''),
       );
     }
+  }
+
+  /** Whether the file is shorter than its header says. */
+  #isCutOff(): boolean {
+    const header = this.#header();
+    // The page size 65536 is written as 1.
+    const pageSize = header.readUInt16BE(16) === 1 ? 65_536 : header.readUInt16BE(16);
+    return this.#file.state.sizeBytes < pageSize * header.readUInt32BE(28);
   }
 
   #otherFormat(): UsageError {

@@ -18,6 +18,7 @@ export interface ExaminedImage {
   readonly overlay: OverlayState;
   readonly pageCount: number;
   readonly missing: readonly MissingFeature[];
+  readonly conversions: readonly string[];
 }
 
 /** The thread sends `image` as early as it can, and `sound` when the check has passed. After `refused` nothing follows. */

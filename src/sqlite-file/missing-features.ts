@@ -6,8 +6,10 @@ import { quotedName } from '../formats/sql-names.ts';
 export interface MissingFeature {
   readonly kind: 'module' | 'function' | 'collation' | 'tokenizer';
   readonly name: string;
-  /** The first table or view that needs it, by itself or through an index or a trigger. */
+  /** A table or view that needs it, by itself or through an index or a trigger. */
   readonly table: string;
+  /** `table` is a virtual table that cannot be opened. That alone affects no other table. */
+  readonly isVirtualTable: boolean;
 }
 
 /** SQLite's messages for each kind. */
@@ -28,12 +30,17 @@ export class MissingFeatures {
   readonly #api: Sqlite3Static;
   readonly #database: Database;
   readonly #found = new Map<string, MissingFeature>();
+  readonly #virtualTables = new Set<string>();
 
   constructor(api: Sqlite3Static, database: Database) {
     this.#api = api;
     this.#database = database;
     const schema = "SELECT name, sql FROM sqlite_schema WHERE type IN ('table', 'view')";
-    for (const row of database.selectArrays(schema)) this.#probe(String(row[0]), String(row[1]));
+    for (const row of database.selectArrays(schema)) {
+      const [name, definition] = [String(row[0]), String(row[1])];
+      if (/^create virtual table\b/i.test(definition)) this.#virtualTables.add(name);
+      this.#probe(name, definition);
+    }
   }
 
   get all(): MissingFeature[] {
@@ -75,15 +82,18 @@ export class MissingFeatures {
       } catch (error) {
         const missing = this.#missingIn((error as Error).message, table);
         if (missing === undefined) return;
-        const key = `${missing.kind} ${missing.name.toLowerCase()}`;
+        // Without a stand-in, each table that needs a module or a tokenizer is listed.
+        const hasStandIn = missing.kind === 'function' || missing.kind === 'collation';
+        const key = `${missing.kind} ${missing.name.toLowerCase()} ${hasStandIn ? '' : table}`;
         if (this.#found.has(key)) return;
-        this.#found.set(key, missing);
+        const isVirtualTable = !hasStandIn && this.#virtualTables.has(table);
+        this.#found.set(key, { ...missing, isVirtualTable });
         this.#standIn(missing);
       }
     }
   }
 
-  #missingIn(message: string, table: string): MissingFeature | undefined {
+  #missingIn(message: string, table: string): Omit<MissingFeature, 'isVirtualTable'> | undefined {
     for (const [kind, complaint] of Object.entries(complaints)) {
       const name = complaint.exec(message)?.[1];
       if (name !== undefined) return { kind: kind as MissingFeature['kind'], name, table };
@@ -100,7 +110,7 @@ export class MissingFeatures {
       : undefined;
   }
 
-  #standIn({ kind, name }: MissingFeature): void {
+  #standIn({ kind, name }: Pick<MissingFeature, 'kind' | 'name'>): void {
     const { capi } = this.#api;
     if (kind === 'function') {
       this.#database.createFunction(name, () => null, {

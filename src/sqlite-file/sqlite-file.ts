@@ -6,7 +6,7 @@ import type { LoadedFile } from '../admin/load.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import type { ExaminationData, ExaminedImage, FromExamination } from './messages.ts';
-import type { MissingFeature } from './missing-features.ts';
+import { describeMissing } from './missing-features.ts';
 import { OverlayFile } from './overlay-file.ts';
 
 /** The compiled file runs the compiled thread, the source runs the source. */
@@ -27,7 +27,8 @@ export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
 
 /** An SQLite file as a server takes it. `pages` throws when the file is damaged or has changed: at the latest behind the last page. */
 export interface SqliteFile extends LoadedFile {
-  readonly missing: readonly MissingFeature[];
+  /** What the user should know once the file is the content of `database`. */
+  warnings(database: string): string[];
   /** Resolves when SQLite's check has passed. */
   readonly sound: Promise<void>;
 }
@@ -59,7 +60,7 @@ export async function withSqliteFile<T>(
   const examination = new Examination({ path, name, force, isQuick });
   let file: OverlayFile | undefined;
   try {
-    const { missing, overlay, pageCount } = await explained(examination.image);
+    const { conversions, missing, overlay, pageCount } = await explained(examination.image);
     const opened = new OverlayFile(overlay);
     file = opened;
     const sound = explained(examination.sound);
@@ -73,7 +74,15 @@ export async function withSqliteFile<T>(
       await sound;
       await refuseChanges();
     }
-    return await work({ pageCount, pages, missing, sound });
+    const warnings = (database: string): string[] => [
+      ...conversions,
+      ...(missing.length === 0
+        ? []
+        : [
+            `${database} needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it`,
+          ]),
+    ];
+    return await work({ pageCount, pages, warnings, sound });
   } finally {
     await examination.end();
     file?.close();

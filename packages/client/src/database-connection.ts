@@ -32,6 +32,8 @@ export interface OpenOptions {
   readonly reads?: { readonly maxStalenessMs: number };
   /** Values of columns that are declared as dates or booleans have these types of the protocol. */
   readonly declaredTypes?: boolean;
+  /** A text that contains NUL arrives as a text instead of a blob, if the server supports that. */
+  readonly textsWithNul?: boolean;
 }
 
 /**
@@ -40,6 +42,7 @@ export interface OpenOptions {
  */
 export class DatabaseConnection {
   readonly #connection: Connection;
+  readonly #hasDeclaredTypes: boolean;
   /** The ids of compiled statements, by SQL text. The statement that was used last is at the end. */
   readonly #statements = new Map<string, number>();
   #busy = false;
@@ -50,10 +53,11 @@ export class DatabaseConnection {
     connection: Connection,
     database: string,
     signal?: AbortSignal,
-    { declaredTypes, reads }: OpenOptions = {},
+    { declaredTypes, reads, textsWithNul }: OpenOptions = {},
   ): Promise<DatabaseConnection> {
     const filename = nameOfText(database);
-    const values = declaredTypes === true ? openFlag.describedRows : openFlag.plainValues;
+    const plain = openFlag.plainValues | (textsWithNul === true ? openFlag.describedRows : 0n);
+    const values = declaredTypes === true ? openFlag.describedRows : plain;
     const flags = values | (reads === undefined ? 0n : openFlag.readsAnywhere);
     try {
       await connection.ask({ kind: 'open', filename, flags, vfs: '' }, 'database', signal);
@@ -61,15 +65,16 @@ export class DatabaseConnection {
       if (maxStalenessMs > 0) {
         await connection.ask({ kind: 'accept', maxStalenessMs, atLeast: 0 }, 'empty', signal);
       }
-      return new DatabaseConnection(connection);
+      return new DatabaseConnection(connection, declaredTypes === true);
     } catch (error) {
       connection.close();
       throw error;
     }
   }
 
-  private constructor(connection: Connection) {
+  private constructor(connection: Connection, hasDeclaredTypes: boolean) {
     this.#connection = connection;
+    this.#hasDeclaredTypes = hasDeclaredTypes;
   }
 
   /**
@@ -223,8 +228,10 @@ export class DatabaseConnection {
     };
     const next = async (): Promise<RowBatch> => {
       const response = await this.#receive(limit);
-      if (response.kind === 'describedRows') return withDeclaredTypes(response.batch);
-      return this.#connection.expect(response, 'rows').batch;
+      if (response.kind !== 'describedRows') return this.#connection.expect(response, 'rows').batch;
+      const { batch: described } = response;
+      if (this.#hasDeclaredTypes) return withDeclaredTypes(described);
+      return { ...described, columns: described.columns.map(({ name }) => name) };
     };
     this.#send(request);
     let batch: RowBatch;

@@ -73,7 +73,13 @@ export async function order<T>(
   return (await request(path, { method, body: text, ...(signal && { signal }) })) as T;
 }
 
-/** Sends a file, for as long as that takes. @throws RequestFailed */
-export async function upload(path: string, file: File, headers: HeadersInit): Promise<void> {
-  await request(path, { method: 'PUT', body: file, headers, signal: new AbortController().signal });
+/** Sends a file, for as long as that takes. Returns the server's warnings. @throws RequestFailed */
+export async function upload(path: string, file: File, headers: HeadersInit): Promise<string[]> {
+  const answer = await request(path, {
+    method: 'PUT',
+    body: file,
+    headers,
+    signal: new AbortController().signal,
+  });
+  return (answer as { warnings?: string[] }).warnings ?? [];
 }

@@ -5,7 +5,6 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { loadFile } from '../../admin/load.ts';
 import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { describeMissing } from '../../sqlite-file/missing-features.ts';
 import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
@@ -53,6 +52,7 @@ fails or is interrupted, nothing has changed. A damaged file is refused. For a f
 Examples:
   dqlited import app app.db
   dqlited import app customers.csv --table customers
+  dqlited import app statement.csv --table payments --dry-run
   jq -c '.events[]' log.json | dqlited import app - --table events`,
     );
   const forTables = tableOptions();
@@ -109,8 +109,6 @@ export async function importFile(
       .finally(() => bar.end());
     say(terminal, `loaded ${bytes} bytes into ${database}`);
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
-    if (file.missing.length > 0) {
-      say(terminal, `${database} needs ${describeMissing(file.missing)}, which dqlited lacks`);
-    }
+    for (const warning of file.warnings(database)) say(terminal, warning);
   });
 }

@@ -1,12 +1,23 @@
+import { checkExists } from '../../admin/check-exists.ts';
+import { Databases } from '../../admin/databases.ts';
+import { LeaderAccess } from '../../admin/leader-access.ts';
+import { UsageError } from '../../base/errors.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
+import { isOneOf } from '../../formats/sql-names.ts';
+import { say } from '../output/terminal.ts';
 import type { ShellSession } from './shell-session.ts';
 
 /** The limit for the rows of one table, unless --timeout is longer. */
 const TABLE_TIMEOUT_MS = 3_600_000;
 
 /** `.dump`: prints the database, or some of its tables, as they are at one moment. */
-export async function printDump(session: ShellSession, tables: readonly string[]): Promise<void> {
+export async function printDump(session: ShellSession, args: readonly string[]): Promise<void> {
   const { options, output, runner } = session;
+  const tables = args.filter((word) => !word.startsWith('--'));
+  const flags = args.filter((word) => word.startsWith('--'));
+  const unknown = flags.find((flag) => flag !== '--preserve-rowids');
+  if (unknown !== undefined) throw new UsageError(`.dump has no option ${unknown}`);
+  const wanted = { tables, preservesRowids: flags.length > 0 };
   const source: DumpSource = {
     query: (sql, onRow, isLong) =>
       runner.query(
@@ -15,12 +26,36 @@ export async function printDump(session: ShellSession, tables: readonly string[]
         isLong ? session.limit(Math.max(options.timeout, TABLE_TIMEOUT_MS)) : session.limit(),
       ),
     write: (piece) => output.write(piece),
+    async checkEmpty() {
+      // The open transaction may be the one that creates the database.
+      if (runner.hasUncommittedWrites) return;
+      const leader = new LeaderAccess(options.servers, options.dial, session.limit());
+      await checkExists(new Databases(leader), runner.database);
+    },
   };
-  if (runner.inTransaction) return dumpAsSql(source, tables);
+  const dump = async (): Promise<void> => {
+    await warnOfMissingTables(session, tables);
+    await dumpAsSql(source, wanted);
+  };
+  if (runner.inTransaction) return dump();
   await runner.query('BEGIN', () => {}, session.limit());
   try {
-    await dumpAsSql(source, tables);
+    await dump();
   } finally {
     await runner.rollBack();
+  }
+}
+
+/** Like `sqlite3`, `.dump` accepts a name that matches nothing, but that is usually a typo. */
+async function warnOfMissingTables(
+  session: ShellSession,
+  tables: readonly string[],
+): Promise<void> {
+  for (const table of tables) {
+    await session.runner.query(
+      `SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE ${isOneOf('tbl_name', [table])})`,
+      () => say(session.terminal, `.dump: no table or view matches ${table}`),
+      session.limit(),
+    );
   }
 }

@@ -24,6 +24,13 @@ function literal(value: Value): Text {
   if (value.type === 'float' && !Number.isFinite(value.value))
     return value.value > 0 ? '9e999' : '-9e999';
   if (typeof value.value !== 'string') return textOf(value);
+  if (value.type === 'textWithNul') {
+    return enclosed(
+      'CAST(',
+      textOf({ type: 'blob', value: Buffer.from(value.value) }),
+      ' AS TEXT)',
+    );
+  }
   const text = encodedText(value.value, (piece) => piece.replaceAll("'", "''"));
   return enclosed("'", text, "'");
 }

@@ -76,9 +76,9 @@ const shellCommands: Readonly<Record<string, ShellCommand>> = {
   },
   dump: {
     usage: '[TABLE…]',
-    doc: 'print the database, or some tables, as SQL',
+    doc: 'print the database, or some tables, as SQL; takes --preserve-rowids',
     counts: [0, Number.POSITIVE_INFINITY],
-    run: (session, names) => printDump(session, withoutOptions('.dump', names)),
+    run: printDump,
   },
   read: {
     usage: 'FILE',
@@ -254,12 +254,6 @@ function isOn(command: string, word: string): boolean {
   if (['on', 'yes', 'true', '1'].includes(lower)) return true;
   if (['off', 'no', 'false', '0'].includes(lower)) return false;
   throw new UsageError(`write: ${command} on|off`);
-}
-
-function withoutOptions(command: string, args: readonly string[]): readonly string[] {
-  const option = args.find((word) => word.startsWith('--'));
-  if (option !== undefined) throw new UsageError(`${command} has no option ${option}`);
-  return args;
 }
 
 function clusterOf({ options }: ShellSession): Cluster {

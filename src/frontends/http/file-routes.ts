@@ -31,11 +31,11 @@ export function fileRoutes(deps: FileRoutesDependencies): readonly Route[] {
       throw new HttpError(503, 'BUSY', 'this server imports another file: try again');
     isImporting = true;
     try {
-      await importFile(exchange, deps);
+      const warnings = await importFile(exchange, deps);
+      exchange.json(warnings.length > 0 ? { warnings } : {});
     } finally {
       isImporting = false;
     }
-    exchange.json({});
   };
   return [
     { ...place, method: 'GET', needs: 'login', handle: (exchange) => download(exchange, deps) },
@@ -64,16 +64,22 @@ async function download(exchange: Exchange, deps: FileRoutesDependencies): Promi
   response.end();
 }
 
-async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Promise<void> {
+/** Returns the warnings that `dqlited import` would print. */
+async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Promise<string[]> {
   const { names, request } = exchange;
   const database = checkedName(names.name ?? '');
   const onlyNew = request.headers['if-none-match'] === '*';
+  let warnings: string[] = [];
   await withUpload(request, deps.maxFileBytes, (path) =>
     withDatabases(exchange, deps, (databases, signal) =>
-      withSoundFile(path, signal, (file) => databases.load(database, file, onlyNew)),
+      withSoundFile(path, signal, (file) => {
+        warnings = file.warnings(database);
+        return databases.load(database, file, onlyNew);
+      }),
     ),
   );
   recordChange(exchange, deps, { kind: 'import', database });
+  return warnings;
 }
 
 /** Calls `work` with the path of a temporary file that has the body. @throws HttpError */

@@ -93,7 +93,7 @@ export function routeTable(
       maxAnswerBytes: config.maxMessageSize,
     }),
     ...libsqlRoutes(libsql),
-    ...dumpRoutes(libsql),
+    ...dumpRoutes({ ...libsql, ...forDatabases }),
     ...liveRoutes({ queries, sessions, subscriptions }),
     ...changesRoutes({ feeds: server.feeds, shared: gateway.shared, subscriptions }),
     ...databaseRoutes(forDatabases),

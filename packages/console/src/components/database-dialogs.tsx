@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { addressOf } from '../address.ts';
 import { order, RequestFailed, upload } from '../api.ts';
 import { Dialog } from './dialog.tsx';
@@ -28,13 +28,28 @@ export function CreateDatabase({ close }: { close: () => void }) {
 export function ImportDatabase({ database, close }: { database?: string; close: () => void }) {
   const [typed, setTyped] = useState<string>();
   const [suggested, setSuggested] = useState('');
+  const loaded = useRef<{ name: string; warnings: string[] } | undefined>(undefined);
+  const [isWarning, setWarning] = useState(false);
   const load = async (form: FormData): Promise<void> => {
     const name = database ?? nameIn(form);
     const headers = database === undefined ? { 'if-none-match': '*' } : {};
-    await upload(`${managedPath(name)}/file`, form.get('file') as File, headers);
-    close();
-    location.hash = addressOf('databases', name);
+    const warnings = await upload(`${managedPath(name)}/file`, form.get('file') as File, headers);
+    loaded.current = { name, warnings };
+    if (warnings.length === 0) leave();
   };
+  const leave = (): void => {
+    close();
+    if (loaded.current) location.hash = addressOf('databases', loaded.current.name);
+  };
+  if (isWarning) {
+    return (
+      <Dialog key="warnings" title="Imported, with warnings" action={undefined} close={leave}>
+        {loaded.current?.warnings.map((warning) => (
+          <p key={warning}>{warning}</p>
+        ))}
+      </Dialog>
+    );
+  }
   return (
     <Dialog
       title={
@@ -43,7 +58,7 @@ export function ImportDatabase({ database, close }: { database?: string; close: 
       action={database === undefined ? 'Import' : 'Replace'}
       isDangerous={database !== undefined}
       run={load}
-      close={close}
+      close={() => (loaded.current?.warnings.length ? setWarning(true) : close())}
     >
       <label>
         File

@@ -1,0 +1,74 @@
+import type { Database } from '@sqlite.org/sqlite-wasm';
+import { SqlLexer } from '../base/sql-lexer.ts';
+import { quotedName } from '../formats/sql-names.ts';
+
+/** libSQL keeps the options of its vector indexes here. Only a file that it wrote has this table. */
+const optionsTable = 'libsql_vector_meta_shadow';
+
+/**
+ * Removes libSQL's table option RANDOM ROWID, which keeps SQLite from reading the schema at all.
+ * The rows keep their rowids. Returns a note for the user about each table.
+ */
+export function removeRandomRowids(database: Database): string[] {
+  // This lets SQLite read past a schema that it cannot parse.
+  database.exec('PRAGMA writable_schema=ON');
+  const tables = database.selectArrays(
+    "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%)%random%rowid%'",
+  );
+  const notes = tables.flatMap(([name, sql]) => {
+    const end = String(sql).lastIndexOf(')') + 1;
+    const options = String(sql).slice(end).split(',');
+    const kept = options.filter((option) => !/^\s*random\s+rowid\s*$/i.test(option));
+    if (kept.length === options.length) return [];
+    database.exec({
+      sql: "UPDATE sqlite_schema SET sql = ? WHERE type = 'table' AND name = ?",
+      bind: [String(sql).slice(0, end) + kept.join(), String(name)],
+    });
+    return `${name} was declared with libSQL's RANDOM ROWID: its new rows get ascending rowids`;
+  });
+  database.exec('PRAGMA writable_schema=RESET');
+  return notes;
+}
+
+/**
+ * libSQL leaves a vector index empty, and keeps a graph in shadow tables. Here it is an ordinary
+ * index with an entry for each row, so it is built anew, and the graph, which nothing would keep
+ * up to date, is dropped. Returns a note for the user about each index.
+ */
+export function convertVectorIndexes(database: Database): string[] {
+  const hasOptions = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?";
+  if (database.selectValue(hasOptions, [optionsTable]) === undefined) return [];
+  const indexes = database.selectArrays(
+    "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type = 'index' AND sql LIKE '%libsql_vector_idx%'",
+  );
+  const notes = indexes.flatMap(([name, table, sql]) => {
+    const creation = withDimensions(database, String(table), String(sql));
+    if (creation === undefined) return [];
+    database.exec(`DROP INDEX ${quotedName(String(name))}`);
+    database.exec(`DROP TABLE IF EXISTS ${quotedName(`${name}_shadow`)}`);
+    database.exec(creation);
+    return `the vector index ${name} was rebuilt without libSQL's graph, ${name}_shadow`;
+  });
+  if (notes.length > 0) database.exec(`DROP TABLE ${optionsTable}`);
+  return notes;
+}
+
+/**
+ * Adds the dimensions of the column's type as an option, as a server does when it creates the
+ * index. Returns undefined if the statement creates no vector index.
+ */
+function withDimensions(database: Database, table: string, sql: string): string | undefined {
+  const lexer = new SqlLexer(sql);
+  while (lexer.next() && !lexer.is('('));
+  if (!(lexer.next() && lexer.is('LIBSQL_VECTOR_IDX') && lexer.next() && lexer.next())) {
+    return undefined;
+  }
+  const type = database.selectValue(
+    'SELECT type FROM pragma_table_xinfo(?) WHERE name = ? COLLATE NOCASE',
+    [table, lexer.unquoted()],
+  );
+  const dimensions = /\(\s*(\d+)\s*\)$/.exec(String(type))?.[1];
+  while (lexer.next() && !lexer.is(')'));
+  if (dimensions === undefined || /'dimensions=/i.test(sql)) return sql;
+  return `${sql.slice(0, lexer.start)}, 'dimensions=${dimensions}'${sql.slice(lexer.start)}`;
+}
