@@ -68,6 +68,8 @@ t.test(
       out: '',
       err: `stdin: gzip, windows-1252, cells separated by semicolons, decimal commas, header in line 3
 created my "t" (id INTEGER, name TEXT, zip TEXT, price REAL)
+skipped lines 1-2 (title)
+6 lines: 1 in the header, 3 in 3 rows, 2 skipped
 loaded 3 rows into my "t"\n`,
     });
     t.equal(

@@ -16,12 +16,15 @@ export async function runImport(session: ShellSession, args: readonly string[]):
   const { file, options } = parsed(args);
   if (file === '-') throw new UsageError('.import reads a file: `dqlited import` reads stdin');
   const signal = session.limit(Math.max(session.options.timeout, importTimeoutMs));
-  await session.runner.use(effectsOfLoad, signal, (connection) =>
-    importTable(session.terminal, session.pathOf(file), options, connection, signal).catch(
-      (error) => {
-        throw notExecuted(error);
-      },
-    ),
+  await session.runner.use(
+    options.dryRun ? effectsOf('SELECT 1') : effectsOfLoad,
+    signal,
+    (connection) =>
+      importTable(session.terminal, session.pathOf(file), options, connection, signal).catch(
+        (error) => {
+          throw notExecuted(error);
+        },
+      ),
   );
 }
 

@@ -1,61 +1,131 @@
-import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
-import type { ExistingColumn } from './existing-table.ts';
-import { type ColumnType, fits, numberIn, ValueKinds } from './numbers.ts';
-import { type DecimalMark, SampleMisleads, sampleRows, shown } from './table.ts';
+import { blobLiteralIn, type DeclaredColumn } from './declared-column.ts';
+import {
+  type ColumnType,
+  fits,
+  type Notation,
+  type NumberValue,
+  notationOf,
+  numberIn,
+  ValueKinds,
+} from './numbers.ts';
+import {
+  type DecimalMark,
+  SampleMisleads,
+  sampleRows,
+  type TableOptions,
+  textValue,
+} from './table.ts';
 
 const marks = ['.', ','] as const;
 const nullValue: Value = { type: 'null' };
+/** The CSV output writes infinity as SQLite does. */
+const infinities: ReadonlyMap<string, NumberValue> = new Map([
+  ['Inf', { type: 'float', value: Number.POSITIVE_INFINITY }],
+  ['-Inf', { type: 'float', value: Number.NEGATIVE_INFINITY }],
+]);
+const ipAddress = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.|$)){4}$/;
+const currency = /^\s*(?:\p{Sc}|[A-Z]{3})|(?:\p{Sc}|%|[A-Z]{3})\s*$/gu;
 
 /** How the numbers of a file are written. */
 export interface NumberStyle {
   readonly mark: DecimalMark;
   /** No number of the sample had a decimal mark, and later ones may have another. */
   readonly isGuess: boolean;
+  /** Only the beginning of the file was examined. */
+  readonly isSample: boolean;
 }
 
-/** Makes the value of a cell. Undefined: the column is declared for numbers, and the cell has none. @throws SampleMisleads */
-export type CellReader = (cell: string) => Value | undefined;
+/**
+ * Makes the value of a cell. Returns undefined if the column is declared for numbers and the cell
+ * has none.
+ * @throws SampleMisleads
+ */
+export type CellReader = (cell: string, isQuoted: boolean) => Value | undefined;
+
+/** What the cells of a column are when they are read with one decimal mark. */
+class Reading {
+  readonly notation: Notation;
+  readonly kinds = new ValueKinds();
+  /** A number that contains the decimal mark. */
+  fraction: string | undefined;
+  /** A number with thousands that is no number with the other mark, like 1.250.000. */
+  grouped: string | undefined;
+  /** A number or an amount of money that makes sense only with this mark. */
+  hint: string | undefined;
+  /** The count of numbers and amounts. */
+  amounts = 0;
+
+  constructor(notation: Notation) {
+    this.notation = notation;
+  }
+}
 
 /** A column of a CSV file: learns from its cells which type it has with either decimal mark. */
 export class CsvColumn {
+  /** Undefined for a column of a new table. */
+  readonly declared: DeclaredColumn | undefined;
   /** The first cell that is another number with each mark. */
   ambiguous: string | undefined;
   /** The first cell that is neither a number nor a code like 007. */
   #firstText: string | undefined;
   /** Of the cells that are not empty. */
-  readonly #counts = { all: 0, numbers: 0 };
-  readonly #affinity: ExistingColumn['affinity'];
+  readonly #counts = { all: 0, numbers: 0, blobs: 0 };
+  /** How many groups of digits the numbers have. Codes like 123.456.789 all have the same count. */
+  readonly #groupCounts = new Set<number>();
   readonly #isNumeric: boolean;
+  readonly #isTextual: boolean;
   readonly #nullText: string | undefined;
-  readonly #kinds = { '.': new ValueKinds(), ',': new ValueKinds() };
-  /** A cell with each mark as its decimal mark. */
-  readonly #fractions: { [Mark in DecimalMark]?: string } = {};
+  /** With `--null ''`, cells are read as the CSV output writes them. */
+  readonly #isExact: boolean;
+  readonly #readings: Readonly<Record<DecimalMark, Reading>>;
 
-  /** @param affinity `none` for a column of a new table */
-  constructor(affinity: ExistingColumn['affinity'], nullText: string | undefined) {
-    this.#affinity = affinity;
-    this.#isNumeric = affinity === 'number' || affinity === 'numeric';
-    this.#nullText = nullText;
+  constructor(declared: DeclaredColumn | undefined, options: TableOptions) {
+    const kind = declared?.kind ?? 'any';
+    this.declared = declared;
+    this.#isTextual = kind === 'text';
+    this.#isNumeric = kind !== 'text' && kind !== 'blob' && kind !== 'any';
+    this.#nullText = options.null;
+    this.#isExact = options.null === '';
+    this.#readings = {
+      '.': new Reading(notationOf('.', options.thousands)),
+      ',': new Reading(notationOf(',', options.thousands)),
+    };
   }
 
   learn(cell: string): void {
-    const kinds = this.#kinds;
-    const isText = kinds['.'].hasText && kinds[','].hasText;
-    if (this.#affinity === 'text' || (isText && this.#counts.all >= sampleRows)) return;
     if (cell === this.#nullText || cell.trim() === '') return;
-    const numbers = marks.map((mark) => numberIn(cell, mark, this.#isNumeric));
-    const [withPoint, withComma] = numbers;
-    this.#counts.all++;
-    if (withPoint || withComma) this.#counts.numbers++;
-    else if (!marks.some((mark) => numberIn(cell, mark, true))) this.#firstText ??= cell;
+    const counts = this.#counts;
+    this.declared?.learn(cell);
+    const { '.': point, ',': comma } = this.#readings;
+    const isText = this.#isTextual || (point.kinds.hasText && comma.kinds.hasText);
+    if (isText && counts.all >= sampleRows && counts.blobs < counts.all) return;
+    const withPoint = this.#numberIn(cell, point);
+    const withComma = this.#numberIn(cell, comma);
+    counts.all++;
+    if (withPoint || withComma) {
+      counts.numbers++;
+      if (this.#groupCounts.size < 2) this.#groupCounts.add(cell.split(/[.,]/).length);
+    } else if (this.#isExact && blobLiteralIn(cell)) counts.blobs++;
+    else if (!marks.some((mark) => this.isNumber(cell, mark))) this.#firstText ??= cell;
+    this.#learnAmount(cell, withPoint, withComma);
     // A wrong cell must not hide how the others are written.
     if (this.#isNumeric && withPoint === undefined && withComma === undefined) return;
-    for (const [i, mark] of marks.entries()) {
-      kinds[mark].add(numbers[i] ?? { type: 'text', value: cell });
-      if (numbers[i] !== undefined && cell.includes(mark)) this.#fractions[mark] ??= cell;
+    for (const [reading, number, other] of [
+      [point, withPoint, withComma],
+      [comma, withComma, withPoint],
+    ] as const) {
+      reading.kinds.add(number ?? { type: 'text', value: cell });
+      if (number === undefined) continue;
+      if (cell.includes(reading.notation.mark)) reading.fraction ??= cell;
+      else if (other === undefined && !ipAddress.test(cell)) reading.grouped ??= cell;
     }
     if (withPoint && withComma && withPoint.value !== withComma.value) this.ambiguous ??= cell;
+  }
+
+  /** Whether a cell is a number if one is expected, even if it looks like a code. */
+  isNumber(cell: string, mark: DecimalMark): boolean {
+    return numberIn(cell, this.#readings[mark].notation, true) !== undefined;
   }
 
   /** The first text in a column that has numbers for the most part. */
@@ -63,66 +133,103 @@ export class CsvColumn {
     return 2 * this.#counts.numbers > this.#counts.all ? this.#firstText : undefined;
   }
 
-  typeWith(mark: DecimalMark): Exclude<ColumnType, 'mixed'> {
-    const { type } = this.#kinds[mark];
-    return type === 'mixed' || this.#affinity === 'text' ? 'TEXT' : type;
+  typeWith(mark: DecimalMark): 'INTEGER' | 'REAL' | 'TEXT' | 'BLOB' | 'empty' {
+    const { all, blobs } = this.#counts;
+    const { type } = this.#readings[mark].kinds;
+    if (this.#isTextual) return 'TEXT';
+    if (blobs > 0 && blobs === all) return 'BLOB';
+    return type === 'mixed' ? 'TEXT' : type;
   }
 
   hasNumbersWith(mark: DecimalMark): boolean {
-    return this.typeWith(mark) === 'INTEGER' || this.typeWith(mark) === 'REAL';
+    if (this.#isTextual || this.declared?.kind === 'blob') return false;
+    const { hasText, type } = this.#readings[mark].kinds;
+    return this.#isNumeric ? !hasText && type !== 'empty' : type === 'INTEGER' || type === 'REAL';
   }
 
-  /** A cell with this decimal mark, if the column has numbers only with this mark. */
+  /** A cell that shows this decimal mark, if the column has numbers only with this mark. */
   proofOf(mark: DecimalMark): string | undefined {
-    const isProven = this.hasNumbersWith(mark) && !this.hasNumbersWith(mark === '.' ? ',' : '.');
-    return isProven ? this.#fractions[mark] : undefined;
+    if (!this.hasNumbersWith(mark) || this.hasNumbersWith(mark === '.' ? ',' : '.'))
+      return undefined;
+    const { fraction, grouped } = this.#readings[mark];
+    return fraction ?? (this.#isNumeric || this.#groupCounts.size > 1 ? grouped : undefined);
+  }
+
+  /** A cell that suggests this decimal mark, if the column has mostly numbers or amounts with it. */
+  hintOf(mark: DecimalMark): string | undefined {
+    const { amounts, hint } = this.#readings[mark];
+    return 2 * amounts >= this.#counts.all ? hint : undefined;
   }
 
   /** An empty cell is an empty text in a column of texts, and NULL in others. */
-  reader({ isGuess, mark }: NumberStyle): CellReader {
-    const [type, nullText, isNumeric] = [this.typeWith(mark), this.#nullText, this.#isNumeric];
-    if (type === 'TEXT' && !isNumeric) {
-      return (cell) => (cell === nullText ? nullValue : { type: 'text', value: cell });
+  reader(style: NumberStyle): CellReader {
+    const [nullText, isExact] = [this.#nullText, this.#isExact];
+    const kind = this.declared?.kind;
+    const type = this.typeWith(style.mark);
+    const isNull = (cell: string, isQuoted: boolean): boolean =>
+      cell === nullText && !(isExact && isQuoted);
+    if (kind === 'blob') {
+      return (cell, isQuoted) =>
+        isNull(cell, isQuoted) || (cell === '' && !isExact) ? nullValue : textValue(cell);
     }
-    return (cell) => {
-      if (cell === nullText) return nullValue;
-      if (isGuess && /[.,]/.test(cell) && marks.some((one) => numberIn(cell, one, isNumeric))) {
-        throw new SampleMisleads();
-      }
-      const number = numberIn(cell, mark, isNumeric);
-      if (number !== undefined && (isNumeric || fits(type, number))) return number;
-      if (cell.trim() === '') return nullValue;
-      if (!isNumeric) throw new SampleMisleads();
-      // Columns for dates and booleans have this affinity.
-      return this.#affinity === 'numeric' ? { type: 'text', value: cell } : undefined;
+    if (type === 'BLOB' || (type === 'TEXT' && !this.#isNumeric)) {
+      const takesBlobs = isExact && (type === 'BLOB' || kind === 'any');
+      return (cell, isQuoted) => {
+        if (isNull(cell, isQuoted)) return nullValue;
+        const blob = takesBlobs ? blobLiteralIn(cell) : undefined;
+        if (blob === undefined && type === 'BLOB' && style.isSample && cell.trim() !== '') {
+          throw new SampleMisleads();
+        }
+        return blob ?? textValue(cell);
+      };
+    }
+    const readNumber = this.#numberReader(style, type);
+    // A column without any other value shows no type that an empty text would contradict.
+    const keepsBlanks = isExact && !this.#isNumeric && (type === 'empty' || kind === 'any');
+    return (cell, isQuoted) => {
+      if (keepsBlanks && cell.trim() === '')
+        return isNull(cell, isQuoted) ? nullValue : textValue(cell);
+      return cell === nullText ? nullValue : readNumber(cell);
     };
   }
-}
 
-/**
- * The decimal mark that the columns of a file show. Undefined: no number has one.
- * @throws UsageError when the numbers can be read in two ways
- */
-export function decimalMarkOf(
-  file: string,
-  columns: readonly CsvColumn[],
-  delimiter: string,
-): DecimalMark | undefined {
-  const [point, comma] = marks.map((mark) =>
-    columns.map((column) => column.proofOf(mark)).find(Boolean),
-  );
-  const ask = (problem: string): UsageError =>
-    new UsageError(`${file} ${problem}: name the decimal mark with --decimal . or --decimal ,`);
-  if (point !== undefined && comma !== undefined && delimiter !== ',') {
-    throw ask(`has numbers like ${shown(point)} and like ${shown(comma)}`);
+  #numberReader(
+    { isGuess, isSample, mark }: NumberStyle,
+    type: ColumnType,
+  ): (cell: string) => Value | undefined {
+    const isNumeric = this.#isNumeric;
+    const reading = this.#readings[mark];
+    const takesOnlyNumbers = this.declared?.kind === 'integer' || this.declared?.kind === 'real';
+    const isNumberAtAll = (cell: string): boolean =>
+      marks.some((one) => this.#numberIn(cell, this.#readings[one]));
+    return (cell) => {
+      if (isGuess && /[.,]/.test(cell) && isNumberAtAll(cell)) throw new SampleMisleads();
+      const number = this.#numberIn(cell, reading);
+      if (number !== undefined && (isNumeric || fits(type, number))) return number;
+      if (cell.trim() === '') return nullValue;
+      if (!isNumeric || (isSample && isNumberAtAll(cell))) throw new SampleMisleads();
+      return takesOnlyNumbers ? undefined : textValue(cell);
+    };
   }
-  if (point !== undefined) return '.';
-  if (comma !== undefined) return ',';
-  const cells = columns
-    .filter((column) => marks.every((mark) => column.hasNumbersWith(mark)))
-    .flatMap(({ ambiguous }) => ambiguous ?? []);
-  // Where a point sets thousands apart, spreadsheets separate cells by semicolons.
-  const doubtful = cells.find((cell) => delimiter === ';' || cell.includes(','));
-  if (doubtful === undefined) return cells.length > 0 ? '.' : undefined;
-  throw ask(`has ${shown(doubtful)}, which may be a fraction or have a mark for thousands`);
+
+  #numberIn(cell: string, { notation }: Reading): NumberValue | undefined {
+    // In a column like DATE or UUID, what looks like a code is left to SQLite.
+    const isExpected = this.#isNumeric && this.declared?.kind !== 'other';
+    const number = numberIn(cell, notation, isExpected);
+    if (number !== undefined || !(isExpected || this.#isExact)) return number;
+    return infinities.get(cell);
+  }
+
+  /** A column that stays TEXT because of a currency or a stray word still shows the notation. */
+  #learnAmount(cell: string, withPoint: unknown, withComma: unknown): void {
+    const { '.': point, ',': comma } = this.#readings;
+    let [hasPoint, hasComma] = [withPoint !== undefined, withComma !== undefined];
+    if (!(hasPoint || hasComma) && cell.length < 40) {
+      const amount = cell.replace(currency, '');
+      [hasPoint, hasComma] = [this.isNumber(amount, '.'), this.isNumber(amount, ',')];
+    }
+    point.amounts += Number(hasPoint);
+    comma.amounts += Number(hasComma);
+    if (hasPoint !== hasComma && !ipAddress.test(cell)) (hasPoint ? point : comma).hint ??= cell;
+  }
 }

@@ -1,12 +1,43 @@
 import { UsageError } from '../../base/errors.ts';
-import { afterLines, type Cells, type CsvDialect, linesOf, parseCsv } from './csv-records.ts';
+import { findHeader, type Role, roleOf } from './csv-header.ts';
+import {
+  type CsvDialect,
+  CsvParser,
+  type CsvRecord,
+  countLines,
+  isBlank,
+  type LineRange,
+  linesIn,
+  reachOf,
+  widthOf,
+} from './csv-records.ts';
+import type { ExistingTable } from './existing-table.ts';
 import type { SourceText } from './source-text.ts';
-import { countOf, type TableOptions } from './table.ts';
+import { countOf, type Extent, SampleMisleads, type TableOptions } from './table.ts';
+import { usesQuotes } from './tsv-quotes.ts';
 
-/** Where the table is in a file, and how its cells are separated. */
+/** Where the table is in a file, and how its cells are written. */
 export interface CsvLayout extends CsvDialect {
-  /** The number of lines above the table. */
-  readonly skip: number;
+  /** The lines from the header to the end of the file, or to the footer of `--skip-footer`. */
+  readonly lines: LineRange;
+  /** The number of lines in the file. They are counted in advance only for `--skip-footer`. */
+  readonly lineCount: number | undefined;
+  /** A later line may still show that the quotes in this file are ordinary characters. */
+  readonly isQuoteAssumed: boolean;
+}
+
+/** The beginning of a file, read with one delimiter. */
+interface Reading {
+  readonly dialect: CsvDialect;
+  /** The records that are not blank, from the header on. */
+  readonly table: readonly CsvRecord[];
+  readonly rival: CsvRecord | undefined;
+  readonly role: Role;
+  readonly width: number;
+  /** The header lists columns of the existing table. */
+  readonly namesColumns: boolean;
+  /** The numbers of records above the header, with the table's width, and with another width. */
+  readonly counts: { readonly title: number; readonly fit: number; readonly misfit: number };
 }
 
 const delimiterNames: Readonly<Record<string, string>> = {
@@ -16,90 +47,167 @@ const delimiterNames: Readonly<Record<string, string>> = {
   '|': 'bars',
 };
 
-/** So many characters and records from the beginning decide. */
+/** The header must be within this many characters. Every later row is checked against it. */
 const sampleLength = 64 * 1024;
-const sampleRecords = 200;
 
 /** For the user: "semicolons". */
 export function nameOfDelimiter(delimiter: string): string {
   return delimiterNames[delimiter] ?? JSON.stringify(delimiter);
 }
 
-/** Detects what the options do not say. @throws UsageError when two delimiters fit equally well */
-export async function detectLayout(source: SourceText, options: TableOptions): Promise<CsvLayout> {
+/** Detects what the options leave open. @throws UsageError when two readings fit equally well */
+export async function detectLayout(
+  source: SourceText,
+  options: TableOptions,
+  existing: ExistingTable | undefined,
+  extent: Extent,
+): Promise<CsvLayout> {
   const { isWhole, text } = await source.start(sampleLength);
-  const newline = countOf(text, '\r') > 3 * countOf(text, '\n') ? '\r' : '\n';
+  const unquoted = text.replace(/"[^"]*(?:"|$)/g, '');
+  const newline = countOf(unquoted, '\r') > 3 * countOf(unquoted, '\n') ? '\r' : '\n';
   // Excel reads such a first line.
   const declared = /^"?sep=(.)"?[,;\t]*[\r\n]/i.exec(text)?.[1];
-  const skipped = options.skip ?? (declared === undefined ? 0 : 1);
-  const sample = text.slice(afterLines(text, skipped, newline) ?? 0);
-  const recordsWith = (delimiter: string): Cells[] =>
-    parseCsv(sample, { delimiter, newline }, isWhole).data.slice(0, sampleRecords);
+  const lineCount = options.skipFooter ? await countLines(source, newline) : undefined;
+  const range = {
+    first: 1 + (options.skip ?? (declared === undefined ? 0 : 1)),
+    last: (lineCount ?? Number.POSITIVE_INFINITY) - (options.skipFooter ?? 0),
+  };
+  const sample = new Sample(linesIn(text, 1, range, newline), range.first, options, existing);
+  const given = options.quote === 'none' ? undefined : (options.quote ?? '"');
+  const read = (delimiter: string, quote = given): Reading =>
+    sample.read({ delimiter, newline, quote, isSpaced: false }, isWhole);
+
   const named = options.delimiter ?? (options.format === 'tsv' ? '\t' : declared);
-  const delimiter = named ?? bestDelimiter(source.name, recordsWith);
-  const dialect = { delimiter, newline } as const;
-  if (options.skip !== undefined || options.header === false) return { ...dialect, skip: skipped };
-  return { ...dialect, skip: skipped + linesOf(titleOf(recordsWith(delimiter)), dialect) };
+  let reading = named === undefined ? bestReading(source.name, read) : read(named);
+  const { delimiter } = reading.dialect;
+  const names = reading.table[0]?.cells ?? [];
+  const hasApostrophes = names.length > 1 && names.every((name) => /^'.*'$/.test(name));
+  if (options.quote === undefined && hasApostrophes && !reading.namesColumns) {
+    reading = read(delimiter, "'");
+  }
+  const [header] = reading.table;
+  if (header === undefined) {
+    const hint = range.first > 1 || lineCount ? ' between --skip and --skip-footer' : '';
+    throw new UsageError(`${source.name} has no rows${hint}`);
+  }
+  if (reading.rival !== undefined) {
+    const { line } = reading.rival;
+    throw new UsageError(
+      `${source.name}: the header may be line ${header.line} or line ${line}: say which with --skip ${header.line - 1} or --skip ${line - 1}`,
+    );
+  }
+  // Without a header, blank lines at the top may be rows.
+  const lines = { ...range, first: options.header === false ? range.first : header.line };
+  const layout = { ...reading.dialect, lines, lineCount, isQuoteAssumed: false };
+  const isQuoteOpen = delimiter === '\t' && options.quote === undefined && layout.quote === '"';
+  if (!isQuoteOpen) return layout;
+  if (extent === 'sample' && !isWhole) {
+    if (header.problem !== undefined) throw new SampleMisleads();
+    return { ...layout, isQuoteAssumed: true };
+  }
+  const isQuoted = await usesQuotes(source, layout, lines, reading.width);
+  return isQuoted ? layout : { ...layout, quote: undefined };
 }
 
-/** The delimiter with which most records have the same number of cells. */
-function bestDelimiter(file: string, recordsWith: (delimiter: string) => Cells[]): string {
-  const fits = Object.keys(delimiterNames)
-    .map((delimiter) => {
-      const widths = recordsWith(delimiter)
-        .filter((cells) => !isBlank(cells))
-        .map(({ length }) => length);
-      const width = commonest(widths);
-      const share = widths.filter((one) => one === width).length / widths.length;
-      return { delimiter, width, share };
-    })
-    .filter(({ width }) => width > 1)
-    .sort((a, b) => b.share - a.share);
-  const best = fits
-    .filter(({ share }) => share === fits[0]?.share)
-    .map(({ delimiter }) => delimiter);
-  // Cells have commas and semicolons, but hardly tabs.
-  if (best.includes('\t')) return '\t';
-  if (best.length <= 1) return best[0] ?? (/\.tsv(\.gz)?$/i.test(file) ? '\t' : ',');
+/** The beginning of a file. */
+class Sample {
+  readonly #text: string;
+  readonly #line: number;
+  readonly #options: TableOptions;
+  readonly #existing: ExistingTable | undefined;
+
+  constructor(text: string, line: number, options: TableOptions, existing?: ExistingTable) {
+    this.#text = text;
+    this.#line = line;
+    this.#options = options;
+    this.#existing = existing;
+  }
+
+  /** Reads the sample with or without a space after each delimiter, whichever fits. */
+  read(dialect: CsvDialect, isWhole: boolean): Reading {
+    const { header, spaced } = this.#options;
+    const { delimiter } = dialect;
+    const plain = this.#readAs(dialect, isWhole);
+    if (spaced === false || delimiter === ' ' || !this.#text.includes(`${delimiter} `))
+      return plain;
+    const other = this.#readAs({ ...dialect, isSpaced: true }, isWhole);
+    const isSpaced = ({ cells, quoted }: CsvRecord): boolean =>
+      cells.length > 1 &&
+      cells.every((cell, i) => i === 0 || (!quoted.includes(i) && /^( |$)/.test(cell)));
+    const line = other.table[0]?.line;
+    const first = plain.table.find((record) => record.line === line) ?? plain.table[0];
+    const hasSpaces = first !== undefined && reachOf(first) > 1 && isSpaced(first);
+    const isShown = hasSpaces && (header !== false || plain.table.every(isSpaced));
+    const fitsBetter = other.counts.fit > plain.counts.fit;
+    return spaced === true || isShown || fitsBetter ? other : plain;
+  }
+
+  #readAs(dialect: CsvDialect, isWhole: boolean): Reading {
+    const { header: hasHeader, skip } = this.#options;
+    const parser = new CsvParser(dialect, this.#line);
+    const parsed = parser.parse(this.#text, isWhole);
+    // The first record may be longer than the sample.
+    if (parsed.every(isBlank)) parsed.push(...parser.parse('', true));
+    const records = parsed.filter((record) => !isBlank(record));
+    const namesColumns = ({ cells }: CsvRecord): boolean =>
+      hasHeader !== false &&
+      cells.every((name) => name.trim() === '' || this.#existing?.find(name) !== undefined);
+    const { header, rival } =
+      skip === undefined && hasHeader !== false
+        ? findHeader(records, namesColumns)
+        : { header: 0, rival: undefined };
+    const table = records.slice(header);
+    const [first, second] = table;
+    const width = first === undefined ? 0 : widthOf(first, hasHeader === false ? first : second);
+    const misfit = table.filter(({ cells }, i) => i > 0 && cells.length !== width).length;
+    return {
+      dialect,
+      table,
+      rival: rival === undefined ? undefined : records[rival],
+      role: first === undefined ? 'unknown' : roleOf(table, 0),
+      width,
+      namesColumns: first !== undefined && namesColumns(first),
+      counts: { title: header, fit: table.length - misfit, misfit },
+    };
+  }
+}
+
+/** Chooses the delimiter that explains the sample best. */
+function bestReading(file: string, read: (delimiter: string) => Reading): Reading {
+  const readings = Object.keys(delimiterNames).map((delimiter) => read(delimiter));
+  const fallback = readings[/\.tsv(\.gz)?$/i.test(file) ? 2 : 0] as Reading;
+  let best = readings.filter(isTable);
+  if (fallback.namesColumns && !best.some(({ namesColumns }) => namesColumns)) return fallback;
+  const merits: readonly ((reading: Reading) => number | boolean)[] = [
+    ({ namesColumns }) => namesColumns,
+    ({ counts, table }) => counts.title + counts.misfit === 0 && table[0]?.problem === undefined,
+    ({ counts, role }) =>
+      counts.title + counts.misfit > 0 && role === 'header' && counts.fit > counts.misfit,
+    ({ counts }) => counts.fit - counts.misfit,
+    ({ table }) => -table.filter(({ problem }) => problem !== undefined).length,
+    // Cells often contain commas and semicolons, but hardly ever tabs.
+    ({ dialect }) => dialect.delimiter === '\t',
+  ];
+  for (const merit of merits) {
+    const most = Math.max(...best.map((reading) => Number(merit(reading))));
+    best = best.filter((reading) => Number(merit(reading)) === most);
+  }
+  if (best.length <= 1) return best[0] ?? fallback;
+  const names = best.map(({ dialect }) => nameOfDelimiter(dialect.delimiter));
   throw new UsageError(
-    `the cells of ${file} may be separated by ${best.map(nameOfDelimiter).join(' or by ')}: say which with --delimiter`,
+    `the cells of ${file} may be separated by ${names.join(' or by ')}: say which with --delimiter`,
   );
 }
 
-/**
- * The records above the header: a title has only its first cell, and other short records count when an empty line sets them apart. A header that
- * merely lacks a name is no title.
- */
-function titleOf(records: readonly Cells[]): Cells[] {
-  const reaches = records.map(reachOf);
-  // Rows may leave their last cells empty, so the widest record that is not longer than most decides.
-  const length = commonest(records.filter((cells) => !isBlank(cells)).map((cells) => cells.length));
-  const width = Math.max(0, ...reaches.filter((reach) => reach <= length));
-  const above = reaches.slice(
-    0,
-    Math.max(
-      0,
-      reaches.findIndex((reach) => reach >= width),
-    ),
-  );
-  let count = above.lastIndexOf(0) + 1;
-  while (above[count] === 1) count++;
-  return records.slice(0, count);
-}
-
-/** The number of cells up to the last one that is not empty. */
-export function reachOf(cells: Cells): number {
-  return cells.findLastIndex((cell) => cell.trim() !== '') + 1;
-}
-
-/** Spreadsheets save an empty row with its delimiters. */
-export function isBlank(cells: Cells): boolean {
-  return cells.every((cell) => cell.trim() === '');
-}
-
-/** Of equally common numbers, the largest. */
-function commonest(numbers: readonly number[]): number {
-  const counts = new Map<number, number>();
-  for (const number of numbers) counts.set(number, (counts.get(number) ?? 0) + 1);
-  return [...counts].sort(([a, aCount], [b, bCount]) => bCount - aCount || b - a)[0]?.[0] ?? 0;
+/** In a file with one column, a few cells may contain any delimiter by chance. */
+function isTable({ counts, namesColumns, rival, role, table, width }: Reading): boolean {
+  if (
+    rival !== undefined &&
+    table.filter(({ cells }) => cells.length > 1).length * 2 > table.length
+  ) {
+    return true;
+  }
+  if (width < 2) return false;
+  const isFirstLine = counts.title === 0 && table[1]?.cells.length === width;
+  return namesColumns || isFirstLine || role === 'header' || counts.fit >= counts.misfit;
 }

@@ -1,100 +1,231 @@
-// biome-ignore lint/correctness/noUnresolvedImports: a CommonJS module, whose default export is the module
-import Papa from 'papaparse';
 import type { SourceText } from './source-text.ts';
-import { badLine, type Chunk, countOf, maxRowLength } from './table.ts';
+import { countOf, maxRowLength } from './table.ts';
 
-/** How a text is cut into records and cells. */
+/** How a text is split into records and cells. */
 export interface CsvDialect {
   readonly delimiter: string;
   /** With '\n', a line may also end with CRLF. */
   readonly newline: '\n' | '\r';
+  /** Undefined if quotes are ordinary characters. */
+  readonly quote: string | undefined;
+  /** Each delimiter is followed by a space that is not part of the next cell. */
+  readonly isSpaced: boolean;
 }
 
-/** The cells of one record. */
-export type Cells = string[];
-
-interface Parsed {
-  readonly data: Cells[];
-  readonly errors: readonly { readonly code: string; readonly row: number }[];
-  readonly meta: { readonly cursor: number };
+/** One record of a file. It spans several lines if a quoted cell contains line breaks. */
+export interface CsvRecord {
+  readonly cells: readonly string[];
+  readonly line: number;
+  readonly lastLine: number;
+  /** The positions of the cells that were quoted. This is what tells `""` from an empty cell. */
+  readonly quoted: readonly number[];
+  /** What is wrong with the quotes. Such a record is one line, split as if it had no quotes. */
+  readonly problem: string | undefined;
 }
 
-/** Parses a text. Unless it `isWhole`, its last line is left for the next call: see `meta.cursor`. */
-export function parseCsv(text: string, dialect: CsvDialect, isWhole: boolean): Parsed {
-  const parsed: Parsed = new Papa.Parser(dialect).parse(text, 0, !isWhole);
-  if (!text.includes('\r')) return parsed;
-  const mayBeQuoted = text.includes('\r"');
-  for (const cells of parsed.data) {
-    const last = cells.at(-1) ?? '';
-    if (!last.endsWith('\r')) continue;
-    if (mayBeQuoted && text.includes(`"${last.replaceAll('"', '""')}"`)) continue;
-    cells[cells.length - 1] = last.slice(0, last.endsWith('\r\r') ? -2 : -1);
+/** The lines of a file to read, both ends included. */
+export interface LineRange {
+  readonly first: number;
+  readonly last: number;
+}
+
+const noneQuoted: readonly number[] = [];
+const carriageReturn = 13;
+const lineFeed = 10;
+
+const problems = {
+  unclosed: 'a quote is never closed',
+  continued: 'a cell goes on behind its closing quote: a quote inside of a cell is written twice',
+  tooLong: `a row of more than ${maxRowLength} characters, or a quote that is never closed`,
+};
+
+/**
+ * Splits text into records. CSV libraries do not report which cells were quoted, and cannot resume
+ * after a line with broken quotes; telling NULL from '' and titles from rows needs both.
+ */
+export class CsvParser {
+  /** The number of the next line. */
+  line: number;
+  readonly #dialect: CsvDialect;
+  #text = '';
+  #at = 0;
+  #isWhole = false;
+
+  constructor(dialect: CsvDialect, line: number) {
+    this.#dialect = dialect;
+    this.line = line;
   }
-  return parsed;
-}
 
-/** The number of lines that records take. */
-export function linesOf(records: readonly Cells[], { newline }: CsvDialect): number {
-  return records.reduce((sum, cells) => sum + 1 + countOf(cells.join(), newline), 0);
-}
-
-/** The place in a text behind so many lines. Undefined: the text has fewer. */
-export function afterLines(text: string, count: number, newline: string): number | undefined {
-  let at = 0;
-  for (let line = 0; line < count; line++) {
-    at = text.indexOf(newline, at) + 1;
-    if (at === 0) return undefined;
+  /** The length of the incomplete record that is waiting for more text. */
+  get pendingLength(): number {
+    return this.#text.length - this.#at;
   }
-  return at;
+
+  /** Returns the records that `more` completes. With `isLast`, the text ends here. */
+  parse(more: string, isLast: boolean): CsvRecord[] {
+    const { newline, quote } = this.#dialect;
+    const text = this.#text.slice(this.#at) + more;
+    [this.#text, this.#at, this.#isWhole] = [text, 0, isLast];
+    const records: CsvRecord[] = [];
+    let nextQuote = quote === undefined ? -1 : text.indexOf(quote);
+    for (;;) {
+      if (newline === '\r' && text.charCodeAt(this.#at) === lineFeed) this.#at++;
+      if (this.#at >= text.length) break;
+      const end = this.#endOfLine(this.#at);
+      if (nextQuote >= 0 && nextQuote < this.#at) nextQuote = text.indexOf(quote ?? '', this.#at);
+      let record: CsvRecord | undefined;
+      if (end >= 0) {
+        const hasQuote = nextQuote >= 0 && nextQuote < end;
+        record = hasQuote ? this.#withQuotes(end) : this.#plain(end, undefined);
+      }
+      if (record === undefined && this.pendingLength <= maxRowLength) break;
+      records.push(record ?? this.#plain(end < 0 ? text.length : end, problems.tooLong));
+    }
+    return records;
+  }
+
+  /** Returns -1 if the line continues in the next chunk. */
+  #endOfLine(from: number): number {
+    const end = this.#text.indexOf(this.#dialect.newline, from);
+    return end < 0 && this.#isWhole ? this.#text.length : end;
+  }
+
+  /** A program that writes CRLF to a text stream on Windows ends its lines with CR CR LF. */
+  #lastCell(start: number, lineEnd: number): string {
+    let end = lineEnd;
+    while (end > start && end > lineEnd - 2 && this.#text.charCodeAt(end - 1) === carriageReturn) {
+      end--;
+    }
+    return this.#text.slice(start, end);
+  }
+
+  #plain(end: number, problem: string | undefined): CsvRecord {
+    const { delimiter, isSpaced } = this.#dialect;
+    let cells = this.#lastCell(this.#at, end).split(delimiter);
+    if (isSpaced) cells = cells.map((cell, i) => (i > 0 && cell[0] === ' ' ? cell.slice(1) : cell));
+    this.#at = end + 1;
+    const line = this.line++;
+    return { cells, line, lastLine: line, quoted: noneQuoted, problem };
+  }
+
+  /** Returns undefined if the record continues in the next chunk. */
+  #withQuotes(firstEnd: number): CsvRecord | undefined {
+    const { delimiter, isSpaced, newline, quote = '' } = this.#dialect;
+    const text = this.#text;
+    const cells: string[] = [];
+    const quoted: number[] = [];
+    let lastLine = this.line;
+    let lineEnd = firstEnd;
+    for (let at = this.#at; ; at += delimiter.length) {
+      if (isSpaced && cells.length > 0 && text[at] === ' ') at++;
+      let open = at;
+      while (isSpaced && text[open] === ' ') open++;
+      if (text[open] !== quote) {
+        const end = text.indexOf(delimiter, at);
+        if (end < 0 || end > lineEnd) {
+          cells.push(this.#lastCell(at, lineEnd));
+          break;
+        }
+        cells.push(text.slice(at, end));
+        at = end;
+        continue;
+      }
+      const first = text.indexOf(quote, open + 1);
+      let close = first;
+      while (close >= 0 && text[close + 1] === quote) close = text.indexOf(quote, close + 2);
+      if (close < 0) return this.#isWhole ? this.#plain(firstEnd, problems.unclosed) : undefined;
+      const cell = text.slice(open + 1, close);
+      if (close > lineEnd) {
+        lineEnd = this.#endOfLine(close);
+        if (lineEnd < 0) return undefined;
+        lastLine += countOf(cell, newline);
+      }
+      quoted.push(cells.length);
+      cells.push(close === first ? cell : cell.replaceAll(quote + quote, quote));
+      at = close + 1;
+      while (at < lineEnd && !text.startsWith(delimiter, at) && text.charAt(at).trim() === '') at++;
+      if (at === lineEnd) break;
+      if (!text.startsWith(delimiter, at)) return this.#plain(firstEnd, problems.continued);
+    }
+    const { line } = this;
+    this.#at = lineEnd + 1;
+    this.line = lastLine + 1;
+    return { cells, line, lastLine, quoted, problem: undefined };
+  }
 }
 
-/** Reads all records behind the first `skip` lines. @throws Failure for wrong quotes */
+/** The part of `text`, which begins in line `line`, that lies within `range`. */
+export function linesIn(text: string, line: number, range: LineRange, newline: string): string {
+  const after = (count: number): number => {
+    let at = 0;
+    for (let i = 0; i < count; i++) {
+      at = text.indexOf(newline, at) + 1;
+      if (at === 0) return text.length;
+    }
+    return at;
+  };
+  const end = Number.isFinite(range.last) ? after(range.last - line + 1) : text.length;
+  return text.slice(after(range.first - line), end);
+}
+
+/** Counts the lines of a file. A line break at its end does not begin another line. */
+export async function countLines(source: SourceText, newline: string): Promise<number> {
+  let count = 0;
+  let isOpen = false;
+  for await (const text of source.chunks()) {
+    count += countOf(text, newline);
+    if (text !== '') isOpen = !text.endsWith(newline) && !text.endsWith('\n');
+  }
+  return count + Number(isOpen);
+}
+
+/** Reads the records in a range of lines, a chunk at a time. */
 export async function* csvRecords(
   source: SourceText,
   dialect: CsvDialect,
-  skip: number,
-): AsyncGenerator<Chunk<Cells>> {
+  range: LineRange,
+): AsyncGenerator<CsvRecord[]> {
+  const parser = new CsvParser(dialect, range.first);
   let line = 1;
-  let rest = '';
-  const take = (isLast: boolean): Chunk<Cells> => {
-    const { data, errors, meta } = parseCsv(rest, dialect, isLast);
-    const first = line;
-    const lineOf = (row: number): number => first + linesOf(data.slice(0, row), dialect);
-    // The last line of a chunk is parsed again with the next chunk.
-    const error = errors.find(({ row }) => isLast || row < data.length);
-    if (error !== undefined)
-      throw badLine(source.name, lineOf(error.row), quoteProblem(error.code));
-    const nul = rest.indexOf('\0');
-    if (nul >= 0) {
-      const cause = 'a NUL character, which no text file has: see --encoding';
-      throw badLine(source.name, first + countOf(rest.slice(0, nul), dialect.newline), cause);
-    }
-    line += countOf(rest.slice(0, meta.cursor), dialect.newline);
-    rest = rest.slice(meta.cursor);
-    return { rows: data, lineOf };
-  };
-  // A long record is parsed again only when the text has doubled, so that the time stays linear.
-  let neededLength = 0;
+  let waiting = '';
   for await (const text of source.chunks()) {
-    rest += text;
-    if (line <= skip) {
-      const count = Math.min(skip - line + 1, countOf(rest, dialect.newline));
-      rest = rest.slice(afterLines(rest, count, dialect.newline));
-      line += count;
-      if (line <= skip) rest = '';
-    }
-    if (rest.length < neededLength) continue;
-    yield take(false);
-    if (rest.length > maxRowLength) {
-      const cause = `a row of more than ${maxRowLength} characters, or a quote that is never closed`;
-      throw badLine(source.name, line, cause);
-    }
-    neededLength = Math.min(2 * rest.length, maxRowLength);
+    const isCut = line < range.first || Number.isFinite(range.last);
+    waiting += isCut ? linesIn(text, line, range, dialect.newline) : text;
+    if (isCut) line += countOf(text, dialect.newline);
+    // A long record is parsed again only when its text has doubled, which keeps the time linear.
+    const { pendingLength } = parser;
+    if (waiting.length < Math.min(pendingLength, maxRowLength - pendingLength)) continue;
+    yield parser.parse(waiting, false);
+    waiting = '';
   }
-  yield take(true);
+  yield parser.parse(waiting, true);
 }
 
-function quoteProblem(code: string): string {
-  if (code === 'MissingQuotes') return 'a quote is never closed';
-  return 'a cell goes on behind its closing quote: a quote inside of a cell is written twice';
+/** The number of cells up to the last one that is not empty. */
+export function reachOf({ cells }: CsvRecord): number {
+  return cells.findLastIndex((cell) => cell.trim() !== '') + 1;
+}
+
+/** Whether a record has only empty cells. Spreadsheets save an empty row with its delimiters. */
+export function isBlank({ cells }: CsvRecord): boolean {
+  return cells.every((cell) => cell.trim() === '');
+}
+
+/**
+ * The number of cells in each row of a table. The header or the rows may end with delimiters that
+ * the others lack.
+ */
+export function widthOf(header: CsvRecord, next: CsvRecord = header): number {
+  const agree = next.cells.length >= reachOf(header) && reachOf(next) <= header.cells.length;
+  return (agree ? next : header).cells.length;
+}
+
+const amountOrTime =
+  /^\s*[-+−(]?\s?(?:[A-Z]{3} |\p{Sc} ?)?[-+]?\.?\d[\d\s.,:/'’TZeE+-]*(?:\p{Sc}|%|[A-Z]{3}|[AP]M)?\)?\s*$/u;
+const dateInWords = /^\s*(?:\d\d?\.?[ -]\p{L}{3,9}\.?[ -]|\p{L}{3,9}\.? \d\d?,? )\d{2,4}\s*$/u;
+
+/** Whether a cell looks like a number, an amount or a date, and so not like a name or a label. */
+export function isFigure(cell: string | undefined): boolean {
+  if (cell === undefined || cell.length > 40) return false;
+  return amountOrTime.test(cell) || dateInWords.test(cell);
 }

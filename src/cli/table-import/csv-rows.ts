@@ -1,90 +1,254 @@
 import { UsageError } from '../../base/errors.ts';
 import { counted } from '../../base/trace.ts';
-import { type CsvLayout, isBlank, nameOfDelimiter, reachOf } from './csv-layout.ts';
-import { type Cells, csvRecords } from './csv-records.ts';
+import { type CsvLayout, nameOfDelimiter } from './csv-layout.ts';
+import { type CsvRecord, csvRecords, isBlank, isFigure, widthOf } from './csv-records.ts';
+import { LineAccount } from './line-account.ts';
 import type { SourceText } from './source-text.ts';
-import { badLine, type Chunk } from './table.ts';
+import { badLine, SampleMisleads, shown, type TableOptions } from './table.ts';
+import { swallowedRows } from './tsv-quotes.ts';
 
-interface PlacedRecord {
-  readonly cells: Cells;
-  readonly line: number;
-}
+/** The first words of a row of sums or of a closing balance. */
+const totalLabel =
+  /^\s*((grand |sub)?totals?|sum|summe|gesamt(summe)?|(closing |ending |final )?balance|(end|schluss)?saldo|(neuer )?kontostand|solde)\s*(:|$|(as of|at|on|am|per|vom|au) )/i;
+/** How other remarks below a table begin. DOS programs end a file with Ctrl-Z. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: see above
+const remarkLabel = /^\s*(#|\*|\(\d+ \p{L}+( affected)?\)|\p{L}[\p{L} ]*:(\s|$)|\x1a)/u;
 
-/** The records of a file without its title, its header and its empty rows. All have the same number of cells. */
+/** A footer has at most this many records. They are held back until the file ends. */
+const maxFooterRecords = 1000;
+/** This many rows show whether the first column holds figures. */
+const comparedRows = 50;
+
+/** The records of a file without its title, header, footer and empty rows. */
 export class CsvRows {
-  /** Undefined: the file has none. */
-  readonly header: Cells | undefined;
-  /** The line of the header, or of the first row. */
-  readonly line: number;
-  /** The record behind that line. */
-  readonly second: PlacedRecord | undefined;
+  /** Undefined if the file has no header. */
+  readonly header: CsvRecord | undefined;
+  /** The header, or the first row. */
+  readonly first: CsvRecord;
+  readonly second: CsvRecord | undefined;
+  /** The number of cells in every row. */
   readonly width: number;
-  readonly #source: SourceText;
-  readonly #layout: CsvLayout;
-  /** The header has a space behind each delimiter, as in "id, name". */
-  readonly #isSpaced: boolean;
+  readonly source: SourceText;
+  readonly layout: CsvLayout;
+  readonly options: TableOptions;
 
   /** @throws UsageError when the file is empty */
-  static async open(source: SourceText, layout: CsvLayout, hasHeader: boolean): Promise<CsvRows> {
-    const records: PlacedRecord[] = [];
-    for await (const { lineOf, rows } of csvRecords(source, layout, layout.skip)) {
-      for (const [i, cells] of rows.entries()) {
-        if (records.length < 2 && !isBlank(cells)) records.push({ cells, line: lineOf(i) });
-      }
-      if (records.length === 2) break;
+  static async open(
+    source: SourceText,
+    layout: CsvLayout,
+    options: TableOptions,
+  ): Promise<CsvRows> {
+    const records: CsvRecord[] = [];
+    for await (const chunk of csvRecords(source, layout, layout.lines)) {
+      records.push(...chunk.filter((record) => !isBlank(record)).slice(0, 2));
+      if (records.length >= 2) break;
     }
     const [first, second] = records;
     if (first === undefined) throw new UsageError(`${source.name} has no rows`);
-    return new CsvRows(source, layout, hasHeader, first, second);
+    return new CsvRows(source, layout, options, first, second);
   }
 
   private constructor(
     source: SourceText,
     layout: CsvLayout,
-    hasHeader: boolean,
-    first: PlacedRecord,
-    second: PlacedRecord | undefined,
+    options: TableOptions,
+    first: CsvRecord,
+    second: CsvRecord | undefined,
   ) {
-    this.#source = source;
-    this.#layout = layout;
-    this.line = first.line;
+    this.source = source;
+    this.layout = layout;
+    this.options = options;
+    this.first = first;
     this.second = second;
-    const [top, next] = [first.cells, second?.cells ?? first.cells];
-    this.#isSpaced =
-      hasHeader && top.length > 1 && top.slice(1).every((name) => name.startsWith(' '));
-    this.header = hasHeader ? this.#unspaced(top) : undefined;
-    // The header or the rows may end with delimiters that the others lack.
-    const agree = next.length >= reachOf(top) && reachOf(next) <= top.length;
-    this.width = (hasHeader && agree ? next : top).length;
+    this.header = options.header === false ? undefined : first;
+    this.width = widthOf(first, this.header && second);
+    if (first.problem !== undefined) throw this.misfit(first, '');
+    if (first.cells.some((cell) => cell.includes('\0'))) this.checkNul(first.line);
   }
 
   /** For messages about the header. */
   get place(): string {
-    return `${this.#source.name}, line ${this.line}`;
+    return `${this.source.name}, line ${this.first.line}`;
   }
 
-  /** @throws Failure for a row with another number of cells */
-  async *chunks(): AsyncGenerator<Chunk<Cells>> {
-    let isAtHeader = this.header !== undefined;
-    for await (const records of csvRecords(this.#source, this.#layout, this.line - 1)) {
-      const rows = records.rows.filter((cells) => !isBlank(cells));
-      if (isAtHeader) isAtHeader = rows.shift() === undefined;
-      const lineOf = (row: number): number => records.lineOf(records.rows.indexOf(rows[row] ?? []));
-      const bad = rows.findIndex((cells) => cells.length !== this.width);
-      if (bad >= 0) {
-        const cause = `${counted(rows[bad]?.length ?? 0, 'cell')} instead of ${this.width}, separated by ${nameOfDelimiter(this.#layout.delimiter)}`;
-        throw badLine(this.#source.name, lineOf(bad), cause);
+  /** Reads the rows from the beginning of the file. */
+  pass(): RowPass {
+    return new RowPass(this);
+  }
+
+  /** A NUL character usually means UTF-16 or a binary file, unless the user vouches for the text. */
+  checkNul(line: number): void {
+    if (this.options.encoding !== undefined || this.options.null === '') return;
+    const cause =
+      'a NUL character, which text files rarely have: name the encoding with --encoding';
+    throw badLine(this.source.name, line, cause);
+  }
+
+  /** The error for a record that is not a row of the table. */
+  misfit({ cells, line, problem }: CsvRecord, footerAdvice: string): Error {
+    const { delimiter, isQuoteAssumed } = this.layout;
+    if (isQuoteAssumed) return new SampleMisleads();
+    const count = `${counted(cells.length, 'cell')} instead of ${this.width}, separated by ${nameOfDelimiter(delimiter)}`;
+    const flags = `see --delimiter, --quote${footerAdvice === '' ? ', --skip and --skip-footer' : ' and --skip'}`;
+    const advice =
+      problem === undefined ? flags : 'if quotes are ordinary characters, add --quote none';
+    return badLine(this.source.name, line, `${problem ?? count} (${footerAdvice}${advice})`);
+  }
+}
+
+/** One reading of the rows, which accounts for every line of the file. */
+class RowPass {
+  readonly account = new LineAccount();
+  /** Complete after the last chunk. */
+  readonly warnings: string[] = [];
+  readonly #file: CsvRows;
+  #rows: CsvRecord[] = [];
+  /** Records that are a footer if no ordinary row follows them. */
+  #held: CsvRecord[] = [];
+  #last: CsvRecord | undefined;
+  #lastLine = 0;
+  /** Empty lines between rows mean that an empty line does not set a footer apart. */
+  #gaps = 0;
+  #figures = 0;
+
+  constructor(file: CsvRows) {
+    this.#file = file;
+  }
+
+  /** @throws Failure for a line that is neither a row nor a footer */
+  async *chunks(): AsyncGenerator<readonly CsvRecord[]> {
+    const { header, layout, options, source } = this.#file;
+    const { account } = this;
+    const given = options.skip ?? 0;
+    account.skip('--skip', 1, given);
+    account.skip(options.skip === undefined ? 'title' : 'empty', given + 1, layout.lines.first - 1);
+    for await (const records of csvRecords(source, layout, layout.lines)) {
+      for (const record of records) {
+        if (record.line === header?.line) account.headerLines = record.lastLine - record.line + 1;
+        else this.#take(record);
+        this.#lastLine = record.lastLine;
       }
-      yield { rows: rows.map((cells) => this.#unspaced(cells)), lineOf };
+      yield this.#rows;
+      this.#rows = [];
+    }
+    this.#end();
+    account.skip('--skip-footer', layout.lines.last + 1, layout.lineCount ?? 0);
+    yield this.#rows;
+  }
+
+  #take(record: CsvRecord): void {
+    if (this.#isEmpty(record)) this.account.skip('empty', record.line, record.lastLine);
+    else if (this.#fits(record) && !this.#mayBeFooter(record)) {
+      if (this.#held.length > 0) this.#release();
+      this.#addRow(record);
+    } else if (this.#held.push(record) > maxFooterRecords) this.#release();
+  }
+
+  /** With `--null ''` a line of empty cells is how a row of NULLs is written. */
+  #isEmpty(record: CsvRecord): boolean {
+    if (!isBlank(record)) return false;
+    const { options, width } = this.#file;
+    if (record.cells.length !== width) return true;
+    return options.null !== '' && !(width === 1 && record.quoted.length === 1);
+  }
+
+  #fits({ cells, problem }: CsvRecord): boolean {
+    return cells.length === this.#file.width && problem === undefined;
+  }
+
+  #isSetApart({ line }: CsvRecord): boolean {
+    const last = this.#last ?? this.#file.header;
+    return last !== undefined && line > last.lastLine + 1 && 2 * this.#gaps <= this.account.rows;
+  }
+
+  /** Whether the rows so far begin with a number or a date. */
+  #beginsWithFigures(): boolean {
+    const { rows } = this.account;
+    return rows > 0 && this.#figures === Math.min(rows, comparedRows);
+  }
+
+  /** Whether a record that has the width of a row looks like a footer all the same. */
+  #mayBeFooter(record: CsvRecord): boolean {
+    if (this.#held.length === 0 && !this.#isSetApart(record)) return false;
+    if (this.#last === undefined || this.#file.options.skipFooter !== undefined) return false;
+    const label = labelOf(record);
+    if (totalLabel.test(label)) return true;
+    const hasEmptyCell = record.cells.some((cell) => cell.trim() === '');
+    const breaksColumn = this.#beginsWithFigures() && !isFigure(record.cells[0]);
+    return hasEmptyCell && label !== '' && (breaksColumn || remarkLabel.test(label));
+  }
+
+  /** Whether a record with the wrong number of cells is a remark, rather than a damaged row. */
+  #isRemark(record: CsvRecord): boolean {
+    if (record.problem !== undefined && !this.#isSetApart(this.#held[0] ?? record)) return false;
+    const label = labelOf(record);
+    if (totalLabel.test(label) || remarkLabel.test(label)) return true;
+    const isSetApart = this.#isSetApart(this.#held[0] ?? record);
+    if (!this.#beginsWithFigures()) return isSetApart && this.#last !== undefined;
+    return /\p{L}{2}/u.test(label) && !isFigure(label) && (isSetApart || !/^\s*\d/.test(label));
+  }
+
+  /** The held records turn out to lie inside the table. */
+  #release(): void {
+    for (const record of this.#held.splice(0)) {
+      if (!this.#fits(record)) throw this.#file.misfit(record, '');
+      this.#addRow(record);
     }
   }
 
-  /** The parser takes a quote behind a space for a part of the cell. */
-  #unspaced(cells: Cells): Cells {
-    if (!this.#isSpaced) return cells;
-    return cells.map((cell, i) => {
-      if (i === 0 || !cell.startsWith(' ')) return cell;
-      return /^ ".*"$/.test(cell) ? cell.slice(2, -1).replaceAll('""', '"') : cell.slice(1);
-    });
+  #addRow(record: CsvRecord): void {
+    const { account } = this;
+    if (record.lastLine > record.line) this.#checkSwallowing(record);
+    if (this.#last !== undefined && record.line > this.#last.lastLine + 1) this.#gaps++;
+    if (account.rows < comparedRows && isFigure(record.cells[0])) this.#figures++;
+    account.rows++;
+    account.rowLines += record.lastLine - record.line + 1;
+    this.#rows.push(record);
+    this.#last = record;
   }
+
+  #checkSwallowing(record: CsvRecord): void {
+    const { layout, options } = this.#file;
+    if (options.quote !== undefined || this.warnings.length > 0) return;
+    if (swallowedRows(record, layout) === undefined) return;
+    if (layout.isQuoteAssumed) throw new SampleMisleads();
+    this.warnings.push(
+      `lines ${record.line}-${record.lastLine} are one row because of quotes, although each could be a row (see --quote none)`,
+    );
+  }
+
+  #end(): void {
+    const { options, source } = this.#file;
+    const held = this.#held;
+    const [first] = held;
+    const linesFrom = ({ line }: CsvRecord): number => this.#lastLine - line + 1;
+    if (first === undefined) {
+      const last = this.#last;
+      if (last === undefined || options.skipFooter !== undefined) return;
+      if (!totalLabel.test(labelOf(last))) return;
+      this.warnings.push(
+        `the last row begins with ${shown(labelOf(last))}, and was loaded like the others (--skip-footer ${linesFrom(last)} leaves it out)`,
+      );
+      return;
+    }
+    const flag = `--skip-footer ${linesFrom(first) + (options.skipFooter ?? 0)}`;
+    if (held.every((record) => this.#fits(record))) {
+      throw new UsageError(
+        `${source.name}, line ${first.line}: ${shown(labelOf(first))} may begin a footer or a row: say which with ${flag} or --skip-footer 0`,
+      );
+    }
+    const isFooter = held.every((record) => !this.#fits(record) && this.#isRemark(record));
+    if (!isFooter || options.skipFooter !== undefined) {
+      const misfit = held.find((record) => !this.#fits(record)) ?? first;
+      throw this.#file.misfit(
+        misfit,
+        `if the table ends before line ${first.line}, add ${flag}; or `,
+      );
+    }
+    for (const { lastLine, line } of held) this.account.skip('footer', line, lastLine);
+  }
+}
+
+function labelOf({ cells }: CsvRecord): string {
+  return cells.find((cell) => cell.trim() !== '') ?? '';
 }

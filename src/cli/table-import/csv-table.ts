@@ -1,11 +1,12 @@
 import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
-import { type CellReader, CsvColumn, decimalMarkOf } from './csv-column.ts';
-import { type CsvLayout, detectLayout, nameOfDelimiter } from './csv-layout.ts';
-import type { Cells } from './csv-records.ts';
+import { type CellReader, CsvColumn } from './csv-column.ts';
+import { detectLayout, nameOfDelimiter } from './csv-layout.ts';
+import { type CsvRecord, isFigure } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
+import { decimalMarkOf } from './decimal-mark.ts';
+import { DeclaredColumn } from './declared-column.ts';
 import { distinctNames, type ExistingColumn, type ExistingTable } from './existing-table.ts';
-import { numberIn } from './numbers.ts';
 import type { SourceText } from './source-text.ts';
 import {
   badLine,
@@ -20,73 +21,98 @@ import {
   type TableOptions,
 } from './table.ts';
 
-/** Spreadsheets often end with a row of sums. */
-const totalLabel = /^\s*((grand )?totals?|sum|summe|gesamt):?\s*$/i;
+interface DescribedColumn {
+  readonly name: string;
+  readonly type: string;
+  /** The column has neither a name nor a value. Spreadsheets save columns that were once in use. */
+  readonly isUnused: boolean;
+  readonly read: CellReader;
+  readonly declared: DeclaredColumn | undefined;
+}
 
-/** Reads a CSV or TSV file as a table. @throws UsageError when it is ambiguous, or does not fit the existing table */
+/**
+ * Reads a CSV or TSV file as a table.
+ * @throws UsageError when it is ambiguous, or does not fit the existing table
+ */
 export async function csvTable(
   source: SourceText,
   options: TableOptions,
   existing: ExistingTable | undefined,
   extent: Extent,
 ): Promise<FileTable> {
-  const layout = await detectLayout(source, options);
-  const file = await CsvRows.open(source, layout, options.header !== false);
-  const names = file.header ?? [];
+  const layout = await detectLayout(source, options, existing, extent);
+  const file = await CsvRows.open(source, layout, options);
+  const names = file.header?.cells ?? [];
   const targets = existing && targetsOf(file, existing);
-  const columns = Array.from(
-    { length: file.width },
-    (_, i) => new CsvColumn(targets?.[i]?.affinity ?? 'none', options.null),
-  );
+  const columns = Array.from({ length: file.width }, (_, i) => {
+    const target = targets?.[i];
+    return new CsvColumn(target && new DeclaredColumn(target, options.blobs), options);
+  });
   const isSample = !(await scan(file, columns, extent));
+  const newNames = distinctNames(columns.map((_, i) => names[i] ?? ''));
   let mark: DecimalMark | undefined;
   try {
-    mark = options.decimal ?? decimalMarkOf(source.name, columns, layout.delimiter);
+    mark = decimalMarkOf(source.name, columns, layout.delimiter, options);
     if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
     if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
+    const hex = newNames.find((_, i) => columns[i]?.declared?.mayBeHex);
+    if (hex !== undefined) {
+      throw new UsageError(
+        `${source.name}: the blobs in ${hex} may be hexadecimal: say so with --blobs hex, or add --blobs base64 or --blobs text`,
+      );
+    }
   } catch (error) {
     throw isSample ? new SampleMisleads() : error;
   }
-  const style = { mark: mark ?? '.', isGuess: isSample && mark === undefined };
-  const newNames = distinctNames(columns.map((_, i) => names[i] ?? ''));
-  const described = columns.map((column, i) => {
+  const style = { mark: mark ?? '.', isGuess: isSample && mark === undefined, isSample };
+  const declaredColumns = columns.flatMap(({ declared }) => declared ?? []);
+  for (const declared of declaredColumns) declared.decide(isSample);
+  const described = columns.map((column, i): DescribedColumn => {
     const type = column.typeWith(style.mark);
-    // Spreadsheets save columns that were once in use.
     const isUnused = file.header !== undefined && type === 'empty' && !names[i]?.trim();
     if (existing && !targets?.[i] && !isUnused) throw existing.lacks(file.place, newNames[i] ?? '');
     const name = targets?.[i]?.name ?? newNames[i] ?? '';
-    return { name, type: type === 'empty' ? 'TEXT' : type, isUnused, read: column.reader(style) };
+    const { declared } = column;
+    return {
+      name,
+      type: type === 'empty' ? 'TEXT' : type,
+      isUnused,
+      read: column.reader(style),
+      declared,
+    };
   });
-  const warnings = columns.flatMap(({ stray }, i) => {
-    if (existing || stray === undefined) return [];
+  const strays = columns.flatMap(({ declared, stray }, i) => {
+    if ((declared !== undefined && declared.kind !== 'any') || stray === undefined) return [];
     return `${newNames[i]} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`;
   });
+  let pass = file.pass();
   return {
-    warnings,
     columns: described.filter(({ isUnused }) => !isUnused),
-    findings: findingsOf(file, layout, mark),
+    findings: [...findingsOf(file, mark), ...declaredColumns.flatMap(({ findings }) => findings)],
+    report: () => [
+      ...strays,
+      ...declaredColumns.flatMap(({ warnings }) => warnings),
+      ...pass.warnings,
+      ...pass.account.report(),
+    ],
     async *chunks() {
-      let last: Cells = [];
-      for await (const chunk of file.chunks()) {
-        last = chunk.rows.at(-1) ?? last;
-        yield valuesOf(chunk, described, source.name);
-      }
-      const label = last.find((cell) => cell.trim() !== '') ?? '';
-      if (totalLabel.test(label))
-        warnings.push(`the last row begins with ${shown(label)}, and was loaded like the others`);
+      pass = file.pass();
+      for (const declared of declaredColumns) declared.reset();
+      for await (const records of pass.chunks()) yield valuesOf(records, described, file);
     },
   };
 }
 
 /** The column of the table for each cell of a row. Undefined: the header has no name there. */
 function targetsOf(
-  { header, place, width }: CsvRows,
+  { header: record, place, width }: CsvRows,
   table: ExistingTable,
 ): readonly (ExistingColumn | undefined)[] {
+  const header = record?.cells;
   if (header === undefined) {
     if (width === table.columns.length) return table.columns;
     throw new UsageError(
-      `${place}: ${width} cells, and ${table.name} has ${table.columns.length} columns`,
+      `${place}: ${width} cells, and ${table.name} has ${table.columns.length} columns (see --delimiter and --skip)`,
     );
   }
   const targets = header.map((name) => table.find(name));
@@ -96,7 +122,9 @@ function targetsOf(
       throw table.lacks(
         place,
         name,
-        targets.some(Boolean) ? '' : '; if this line is no header, add --no-header or --skip',
+        targets.some(Boolean)
+          ? ''
+          : '; if this line is no header, add --no-header or --skip, or see --delimiter',
       );
     }
     if (target !== undefined && targets.indexOf(target) < i) {
@@ -113,23 +141,31 @@ async function scan(
   extent: Extent,
 ): Promise<boolean> {
   let count = 0;
-  for await (const { rows } of file.chunks()) {
+  for await (const records of file.pass().chunks()) {
     if (extent === 'sample' && count >= sampleRows) return false;
-    for (const [i, column] of columns.entries())
-      for (const cells of rows) column.learn(cells[i] ?? '');
-    count += rows.length;
+    for (const [i, column] of columns.entries()) {
+      for (const { cells } of records) column.learn(cells[i] ?? '');
+    }
+    count += records.length;
   }
   return true;
 }
 
-/** A first line with a number above each column of numbers may be a row, which must not get lost as a header. */
+/**
+ * A first line with a number above each column of numbers may be a row, which must not get lost as
+ * a header. In a file without numbers, dates and amounts tell the same.
+ */
 function refuseRowAsHeader(
-  { header = [], place }: CsvRows,
+  { first: { cells }, place, second }: CsvRows,
   columns: readonly CsvColumn[],
   mark: DecimalMark,
 ): void {
-  const above = header.filter((name, i) => name.trim() !== '' && columns[i]?.hasNumbersWith(mark));
-  if (above.length === 0 || !above.every((name) => numberIn(name, mark, true))) return;
+  const isNumber = cells.flatMap((name, i) =>
+    name.trim() !== '' && columns[i]?.hasNumbersWith(mark) ? columns[i].isNumber(name, mark) : [],
+  );
+  const overFigures = cells.filter((name, i) => name.trim() !== '' && isFigure(second?.cells[i]));
+  const signs = isNumber.length > 0 ? isNumber : overFigures.map(isFigure);
+  if (signs.length === 0 || signs.includes(false)) return;
   throw new UsageError(
     `${place}: this may be a header or a row: say which with --header or --no-header`,
   );
@@ -137,51 +173,54 @@ function refuseRowAsHeader(
 
 /** A header with gaps may only name groups of columns, when a text follows above each column of numbers. */
 function refuseSecondHeader(
-  { header = [], line, place, second }: CsvRows,
+  { header, place, second }: CsvRows,
   columns: readonly CsvColumn[],
 ): void {
-  const hasGaps = header
+  if (header === undefined || second === undefined) return;
+  const hasGaps = header.cells
     .slice(1)
-    .some((name, i) => name.trim() === '' && second?.cells[i + 1]?.trim());
+    .some((name, i) => name.trim() === '' && second.cells[i + 1]?.trim());
   const strays = columns.flatMap(({ stray }, i) =>
-    stray === undefined ? [] : stray === second?.cells[i],
+    stray === undefined ? [] : stray === second.cells[i],
   );
-  if (second === undefined || !hasGaps || strays.length === 0 || strays.includes(false)) return;
+  if (!hasGaps || strays.length === 0 || strays.includes(false)) return;
   throw new UsageError(
-    `${place}: the header may be this line or the next: say which with --skip ${line - 1} or --skip ${second.line - 1}`,
+    `${place}: the header may be this line or the next: say which with --skip ${header.line - 1} or --skip ${second.line - 1}`,
   );
 }
 
 function valuesOf(
-  { lineOf, rows }: Chunk<Cells>,
-  columns: readonly { name: string; isUnused: boolean; read: CellReader }[],
-  file: string,
+  records: readonly CsvRecord[],
+  columns: readonly DescribedColumn[],
+  file: CsvRows,
 ): Chunk<Row> {
-  const valuesIn = (cells: Cells, row: number): Row => {
+  const valuesIn = ({ cells, line, quoted }: CsvRecord): Row => {
     const values: Value[] = [];
     let i = 0;
-    for (const { isUnused, name, read } of columns) {
-      const cell = cells[i++] ?? '';
-      const value = read(cell);
+    for (const { declared, isUnused, name, read } of columns) {
+      const cell = cells[i] ?? '';
+      const value = read(cell, cell === '' && quoted.includes(i));
+      i++;
       if (value === undefined) {
-        const cause = `${shown(cell)} is no number that the column ${name} can hold (see --decimal and --null)`;
-        throw badLine(file, lineOf(row), cause);
+        const cause = `${shown(cell)} is no number that the column ${name} can hold (see --decimal, --thousands, --null and --skip-footer)`;
+        throw badLine(file.source.name, line, cause);
       }
-      if (!isUnused) values.push(value);
+      if (value.type === 'textWithNul') file.checkNul(line);
+      if (!isUnused) values.push(declared === undefined ? value : declared.fit(value, line));
     }
     return values;
   };
-  return { rows: rows.map(valuesIn), lineOf };
+  // The inserter keeps `lineOf` until its statement has run, and need not keep the cells with it.
+  const lines = records.map(({ line }) => line);
+  return { rows: records.map(valuesIn), lineOf: (row) => lines[row] ?? 0 };
 }
 
-function findingsOf(
-  { header, line }: CsvRows,
-  { delimiter }: CsvLayout,
-  mark: DecimalMark | undefined,
-): string[] {
+function findingsOf({ header, layout }: CsvRows, mark: DecimalMark | undefined): string[] {
+  const { delimiter, isSpaced, quote } = layout;
   return [
-    `cells separated by ${nameOfDelimiter(delimiter)}`,
+    `cells separated by ${nameOfDelimiter(delimiter)}${isSpaced ? ' and a space' : ''}`,
+    ...(quote === '"' ? [] : [quote === undefined ? 'no quoting' : `quoted with ${quote}`]),
     ...(mark === undefined ? [] : [mark === ',' ? 'decimal commas' : 'decimal points']),
-    header === undefined ? 'no header' : `header in line ${line}`,
+    header === undefined ? 'no header' : `header in line ${header.line}`,
   ];
 }

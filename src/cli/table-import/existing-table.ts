@@ -5,8 +5,13 @@ import { shown } from './table.ts';
 /** A column of a table that exists. */
 export interface ExistingColumn {
   readonly name: string;
-  /** https://www.sqlite.org/datatype3.html#type_affinity; `number` stands for INTEGER and REAL. */
-  readonly affinity: 'number' | 'numeric' | 'text' | 'none';
+  /** The type as it is written in the schema. */
+  readonly declared: string;
+  /**
+   * SQLite's affinity (https://www.sqlite.org/datatype3.html#type_affinity), refined by what the
+   * declared type means to people. `other` has numeric affinity but may hold text, like DATE.
+   */
+  readonly kind: 'integer' | 'real' | 'decimal' | 'boolean' | 'other' | 'text' | 'blob' | 'any';
   readonly hasDefault: boolean;
 }
 
@@ -28,7 +33,12 @@ export class ExistingTable {
         const [column = '', type = '', fallback] = row.map((cell) =>
           cell.type === 'text' ? cell.value : '',
         );
-        columns.push({ name: column, affinity: affinityOf(type), hasDefault: fallback !== '' });
+        columns.push({
+          name: column,
+          declared: type,
+          kind: kindOf(type),
+          hasDefault: fallback !== '',
+        });
       }
     }
     return columns.length === 0 ? undefined : new ExistingTable(name, columns);
@@ -75,9 +85,12 @@ function keyOf(name: string): string {
   return name.trim().normalize().toLowerCase();
 }
 
-function affinityOf(type: string): ExistingColumn['affinity'] {
-  if (/INT/i.test(type)) return 'number';
+function kindOf(type: string): ExistingColumn['kind'] {
+  if (/INT/i.test(type)) return 'integer';
   if (/CHAR|CLOB|TEXT/i.test(type)) return 'text';
-  if (/BLOB|^$|^ANY$/i.test(type)) return 'none';
-  return /REAL|FLOA|DOUB/i.test(type) ? 'number' : 'numeric';
+  if (/^$|^ANY$/i.test(type)) return 'any';
+  if (/BLOB|BINARY|BYTEA/i.test(type)) return 'blob';
+  if (/REAL|FLOA|DOUB/i.test(type)) return 'real';
+  if (/BOOL/i.test(type)) return 'boolean';
+  return /DEC|NUMERIC|NUMBER|MONEY/i.test(type) ? 'decimal' : 'other';
 }

@@ -2,13 +2,15 @@ import type { DatabaseConnection } from '../../../packages/client/src/database-c
 import { errorOfSignal } from '../../../packages/client/src/deadline.ts';
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { isUncertain } from '../../admin/leader-access.ts';
-import { Failure } from '../../base/errors.ts';
+import { Failure, UsageError } from '../../base/errors.ts';
 import { counted } from '../../base/trace.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { csvTable } from './csv-table.ts';
+import { showDryRun } from './dry-run.ts';
 import { ExistingTable } from './existing-table.ts';
+import { ForeignKeys } from './foreign-keys.ts';
 import { jsonTable } from './json-table.ts';
 import { RefusedRows, RowInserter } from './row-inserter.ts';
 import { SourceFile } from './source-file.ts';
@@ -72,6 +74,7 @@ export async function loadTable(
   connection: DatabaseConnection,
   signal: AbortSignal | undefined,
 ): Promise<void> {
+  refuseContradictions(options);
   const bar = new ProgressBar(terminal, options.table);
   file.onRead = (bytes) => {
     if (signal?.aborted) throw errorOfSignal(signal);
@@ -80,23 +83,38 @@ export async function loadTable(
   const source = new SourceText(file, options.encoding);
   const existing = await ExistingTable.find(connection, options.table, signal);
   const load = new TableLoad(source, options, existing, connection, signal);
+  const findings = (table: FileTable): string =>
+    `${file.name}: ${[...(file.isGzipped ? ['gzip'] : []), source.encoding, ...table.findings].join(', ')}`;
+  if (options.dryRun) {
+    try {
+      const table = await load.read('all');
+      const target = { name: options.table, existing };
+      return await showDryRun(terminal, table, target, findings(table), () => bar.end());
+    } finally {
+      bar.end();
+    }
+  }
   const { inserted, read } = await load.run().finally(() => {
     bar.end();
-    const findings = [
-      ...(file.isGzipped ? ['gzip'] : []),
-      source.encoding,
-      ...(load.table?.findings ?? []),
-    ];
-    if (load.table !== undefined) say(terminal, `${file.name}: ${findings.join(', ')}`);
+    if (load.table !== undefined) say(terminal, findings(load.table));
   });
   if (existing === undefined) {
     const columns = load.table?.columns.map(({ name, type }) => `${name} ${type}`.trimEnd());
     say(terminal, `created ${options.table} (${columns?.join(', ')})`);
   }
-  for (const warning of load.table?.warnings ?? []) say(terminal, warning);
+  for (const line of load.table?.report() ?? []) say(terminal, line);
   const ignored =
     inserted < read ? `; its triggers or conflict clauses have taken ${read - inserted} more` : '';
   say(terminal, `loaded ${counted(inserted, 'row')} into ${options.table}${ignored}`);
+}
+
+function refuseContradictions({ decimal, delimiter, quote, thousands }: TableOptions): void {
+  if (decimal !== undefined && decimal === thousands) {
+    throw new UsageError('--decimal and --thousands must be different marks');
+  }
+  if (quote !== undefined && quote === delimiter) {
+    throw new UsageError('--delimiter and --quote must be different characters');
+  }
 }
 
 /** The attempts to load one file. */
@@ -128,7 +146,7 @@ class TableLoad {
     for (const extent of ['sample', 'all'] as const) {
       try {
         this.table = undefined;
-        this.table = await this.#read(extent);
+        this.table = await this.read(extent);
         return await this.#load(this.table, undefined);
       } catch (error) {
         if (!(error instanceof SampleMisleads)) throw error;
@@ -137,16 +155,17 @@ class TableLoad {
     throw new Failure(`${this.#source.name} was changed meanwhile; nothing was loaded`);
   }
 
-  async #read(extent: Extent): Promise<FileTable> {
-    const { delimiter, format } = this.#options;
+  /** Detects the format, the columns and their types. */
+  async read(extent: Extent): Promise<FileTable> {
+    const { delimiter, format, quote } = this.#options;
     const { text } = await this.#source.start(1);
-    const named = format ?? (delimiter === undefined ? undefined : 'csv');
+    const named = format ?? ((delimiter ?? quote) === undefined ? undefined : 'csv');
     const looksLikeJson =
       /^\s*(\{\s*["}]|\[\s*[[{\]"])/.test(text) || /\.(nd)?jsonl?(\.gz)?$/i.test(this.#source.name);
     if (!(named?.startsWith('json') ?? looksLikeJson))
       return csvTable(this.#source, this.#options, this.#existing, extent);
     const mayBeWrapped = format !== 'jsonl' && !/^\s*\[/.test(text);
-    return jsonTable(this.#source, mayBeWrapped, this.#existing, extent);
+    return jsonTable(this.#source, mayBeWrapped, this.#options, this.#existing, extent);
   }
 
   /** @param suspects the attempt before has failed at one of these rows. This attempt only looks which, and commits nothing */
@@ -165,8 +184,19 @@ class TableLoad {
     const transaction = await this.#begin();
     try {
       if (this.#existing === undefined) await this.#create(table);
+      const keys = await ForeignKeys.of(this.#connection, this.#options.table, this.#signal);
+      // A row may refer to a later row of the same file.
+      if (keys.refersToItself) await this.#exec('PRAGMA defer_foreign_keys=ON');
       await insertAll(table, inserter, suspects);
-      await this.#commit(transaction.commit);
+      // Releasing a savepoint checks no keys, so the import has to look for itself.
+      if (keys.refersToItself && transaction === savepoint)
+        await keys.check(table, this.#source.name);
+      await this.#commit(transaction.commit).catch(async (error: unknown) => {
+        // A COMMIT that fails on a foreign key leaves the transaction open, with all its rows.
+        const isViolation = error instanceof ClientError && /^FOREIGN KEY/.test(error.message);
+        if (isViolation) await keys.check(table, this.#source.name);
+        throw error;
+      });
       return inserter.counts;
     } catch (error) {
       // The failure may have ended the transaction or the connection already.

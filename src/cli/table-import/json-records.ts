@@ -1,4 +1,6 @@
 import { parse } from 'lossless-json';
+import { counted } from '../../base/trace.ts';
+import { distinctNames } from '../../formats/distinct-names.ts';
 import type { SourceText } from './source-text.ts';
 import { badLine, type Chunk, countOf, maxRowLength, shown } from './table.ts';
 
@@ -8,28 +10,54 @@ export type JsonRecord = Readonly<Record<string, unknown>>;
 /** The parser calls itself for each level. SQLite's functions for JSON have the same limit. */
 const maxDepth = 1000;
 
-/** Reads the objects of a JSON array, or objects that follow each other, as in JSON Lines. @throws Failure */
+/** How the output format `arrays` begins. The group is the list of column names. */
+const arraysHead =
+  /^\{"columns": (\[(?:"(?:[^"\\]|\\.)*"(?:, )?)+\]), "rows": \[(?=\r?\n {2}\[|\]\})/;
+const maxHeadLength = 64 * 1024;
+
+/**
+ * Reads the objects of a JSON array, objects that follow each other as in JSON Lines, or the rows
+ * of the output format `arrays`.
+ * @throws Failure
+ */
 export async function* jsonRecords(source: SourceText): AsyncGenerator<Chunk<JsonRecord>> {
-  const cutter = new ObjectCutter(source.name);
+  const { text: start } = await source.start(maxHeadLength);
+  const [head = '', list] = arraysHead.exec(start) ?? [];
+  const names = list && distinctNames(parsed(list, source.name, 1) as string[]);
+  const cutter = new ObjectCutter(source.name, head);
+  const recordOf = ({ line, text }: { line: number; text: string }): JsonRecord => {
+    const value = parsed(text, source.name, line);
+    if (!(names && Array.isArray(value))) return value as JsonRecord;
+    if (value.length === names.length) {
+      return Object.fromEntries(names.map((name, i) => [name, value[i]]));
+    }
+    throw badLine(
+      source.name,
+      line,
+      `${counted(value.length, 'value')} instead of ${names.length}`,
+    );
+  };
+  let unread = head.length;
   for await (const text of source.chunks()) {
-    const objects = cutter.cut(text);
-    const rows = objects.map(({ line, text }) => parsed(text, source.name, line));
-    yield { rows, lineOf: (row) => objects[row]?.line ?? 0 };
+    const objects = cutter.cut(text.slice(unread));
+    unread = Math.max(0, unread - text.length);
+    yield { rows: objects.map(recordOf), lineOf: (row) => objects[row]?.line ?? 0 };
   }
   cutter.end();
 }
 
-function parsed(text: string, file: string, line: number): JsonRecord {
+function parsed(text: string, file: string, line: number): unknown {
   try {
-    return parse(text) as JsonRecord;
+    return parse(text);
   } catch (error) {
     const [, cause = String(error), position] =
       /^(.*) at position (\d+)$/s.exec((error as Error).message) ?? [];
-    throw badLine(
-      file,
-      line + countOf(text.slice(0, Number(position)), '\n'),
-      `no valid JSON (${cause})`,
-    );
+    const before = text.slice(0, Number(position));
+    // The excerpt begins at the key whose value is wrong.
+    const key = /"[^"]*"\s*:[^:]*$/.exec(before.slice(-200))?.[0] ?? '';
+    const [excerpt = ''] = (key + text.slice(before.length, before.length + 30)).split(/[\r\n]/);
+    const where = position === undefined || excerpt === '' ? '' : ` at ${excerpt}`;
+    throw badLine(file, line + countOf(before, '\n'), `no valid JSON (${cause})${where}`);
   }
 }
 
@@ -42,6 +70,12 @@ const transitions = {
   afterComma: { '{': 'afterElement' },
   // Programs that fetch pages print an array for each.
   afterArray: { '[': 'arrayStart' },
+  // In the format `arrays`, it is `[` that begins a row.
+  rowsStart: { '[': 'afterRow', ']': 'afterRows' },
+  afterRow: { ',': 'beforeRow', ']': 'afterRows' },
+  beforeRow: { '[': 'afterRow' },
+  afterRows: { '}': 'end' },
+  end: {},
 } as const;
 
 type Place = keyof typeof transitions;
@@ -58,8 +92,10 @@ class ObjectCutter {
   #inString = false;
   #isEscaped = false;
 
-  constructor(file: string) {
+  /** @param head the beginning of a file in the format `arrays`, which the caller has read */
+  constructor(file: string, head: string) {
     this.#file = file;
+    if (head !== '') this.#place = 'rowsStart';
   }
 
   /** Returns the objects that end in this chunk. */
@@ -88,7 +124,7 @@ class ObjectCutter {
 
   end(): void {
     if (this.#depth > 0) throw badLine(this.#file, this.#firstLine, 'an object is never closed');
-    if (['start', 'lines', 'afterArray'].includes(this.#place)) return;
+    if (['start', 'lines', 'afterArray', 'end'].includes(this.#place)) return;
     throw badLine(this.#file, this.#line, 'the file ends before the "]" of its array');
   }
 
@@ -121,15 +157,15 @@ class ObjectCutter {
           .split(/[\r\n]/, 1)
           .join(),
       );
-      const expected = Object.keys(allowed).map(shown).join(' or ');
+      const expected = Object.keys(allowed).map(shown).join(' or ') || 'the end of the file';
       throw badLine(
         this.#file,
         this.#line,
-        `${found} where ${expected} must come: each row is a JSON object`,
+        `${found} where ${expected} must come: each row is a JSON object (if this is no JSON, add --format csv)`,
       );
     }
     this.#place = next;
     this.#firstLine = this.#line;
-    if (character === '{') this.#depth = 1;
+    if (character === '{' || next === 'afterRow') this.#depth = 1;
   }
 }

@@ -1,6 +1,7 @@
 import { LosslessNumber, stringify } from 'lossless-json';
 import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
+import { DeclaredColumn } from './declared-column.ts';
 import { distinctNames, type ExistingTable } from './existing-table.ts';
 import { type JsonRecord, jsonRecords } from './json-records.ts';
 import { type ColumnType, fits, integerOf, ValueKinds } from './numbers.ts';
@@ -14,6 +15,8 @@ import {
   SampleMisleads,
   sampleRows,
   shown,
+  type TableOptions,
+  textValue,
 } from './table.ts';
 
 /** SQLite's limit. Objects whose keys are data would otherwise fill the memory. */
@@ -35,32 +38,42 @@ const declaredTypes: Readonly<Record<ColumnType, string>> = {
 export async function jsonTable(
   source: SourceText,
   mayBeWrapped: boolean,
+  options: TableOptions,
   existing: ExistingTable | undefined,
   extent: Extent,
 ): Promise<FileTable> {
   const kinds = new Map<string, ValueKinds>();
+  const declared = new Map<string, DeclaredColumn>();
   let count = 0;
+  let isSample = false;
   let first: JsonRecord | undefined;
   for await (const { lineOf, rows } of jsonRecords(source)) {
     first ??= rows[0];
     for (const [row, record] of rows.entries()) {
       for (const [key, member] of Object.entries(record)) {
         if (!kinds.has(key)) {
-          if (existing && !existing.find(key))
-            throw existing.lacks(`${source.name}, line ${lineOf(row)}`, key);
+          const target = existing?.find(key);
+          if (target) declared.set(key, new DeclaredColumn(target, options.blobs));
+          else if (existing) {
+            const value = `, for the value ${written(member)}`;
+            throw existing.lacks(`${source.name}, line ${lineOf(row)}`, key, value);
+          }
           if (kinds.size === maxColumns)
             throw badLine(source.name, lineOf(row), `more than ${maxColumns} different keys`);
           kinds.set(key, new ValueKinds());
         }
         kinds.get(key)?.add(valueOfMember(member) ?? { type: 'null' });
+        if (typeof member === 'string') declared.get(key)?.learn(member);
       }
     }
     count += rows.length;
-    if (extent === 'sample' && count >= sampleRows && kinds.size > 0) break;
+    isSample = extent === 'sample' && count >= sampleRows && kinds.size > 0;
+    if (isSample) break;
   }
   if (first !== undefined && count === 1 && mayBeWrapped) refuseWrapper(source.name, first);
   if (kinds.size === 0 && existing === undefined)
     throw new UsageError(`${source.name} has no rows with keys`);
+  for (const column of declared.values()) column.decide(isSample);
   const keys = [...kinds.keys()];
   // The keys "id" and "ID" may mean the same column of an existing table.
   const names = existing ? keys.map((key) => existing.find(key)?.name ?? key) : distinctNames(keys);
@@ -70,14 +83,19 @@ export async function jsonTable(
   const places = new Map(
     keys.map((key, i) => [
       key,
-      { column: columns.indexOf(names[i] ?? ''), type: types[i] ?? 'mixed' },
+      {
+        column: columns.indexOf(names[i] ?? ''),
+        type: types[i] ?? 'mixed',
+        declared: declared.get(key),
+      },
     ]),
   );
   return {
     columns: columns.map((name, i) => ({ name, type: declaredTypes[types[i] ?? 'mixed'] })),
-    findings: ['JSON'],
-    warnings: [],
+    findings: ['JSON', ...[...declared.values()].flatMap((column) => column.findings)],
+    report: () => [...declared.values()].flatMap((column) => column.warnings),
     async *chunks() {
+      for (const column of declared.values()) column.reset();
       for await (const chunk of jsonRecords(source)) yield valuesOf(chunk, places, source.name);
     },
   };
@@ -96,29 +114,45 @@ function refuseWrapper(file: string, record: JsonRecord): void {
 
 function valuesOf(
   { lineOf, rows }: Chunk<JsonRecord>,
-  places: ReadonlyMap<string, { column: number; type: ColumnType }>,
+  places: ReadonlyMap<
+    string,
+    { column: number; type: ColumnType; declared: DeclaredColumn | undefined }
+  >,
   file: string,
 ): Chunk<Row> {
   const valuesIn = (record: JsonRecord, row: number): Row => {
     const values: (Value | undefined)[] = [];
     for (const key of Object.keys(record)) {
       const place = places.get(key);
-      const value = valueOfMember(record[key]);
+      const member = record[key];
+      // SQLite would round a number that it converts to text.
+      const isDigits = member instanceof LosslessNumber && place?.declared?.kind === 'text';
+      const value = isDigits ? textValue(member.value) : valueOfMember(member);
       if (value === undefined) {
         throw badLine(
           file,
           lineOf(row),
-          `${shown(key)} has a number that is too large, or half a character`,
+          `${shown(key)} has the value ${written(member)}, ${typeof member === 'string' ? 'which contains half a character' : 'a number that is too large'}`,
         );
       }
       if (place === undefined || !fits(place.type, value)) throw new SampleMisleads();
       if (values[place.column] !== undefined)
-        throw badLine(file, lineOf(row), `the column ${shown(key)} is there twice`);
-      values[place.column] = value;
+        throw badLine(
+          file,
+          lineOf(row),
+          `the column ${shown(key)} is there twice, the second time with ${written(member)}`,
+        );
+      values[place.column] = place.declared?.fit(value, lineOf(row)) ?? value;
     }
     return values;
   };
   return { rows: rows.map(valuesIn), lineOf };
+}
+
+/** A member as the file has it, for a message. */
+function written(member: unknown): string {
+  const text = stringify(member) ?? '';
+  return text.length > 40 ? `${text.slice(0, 40)}…` : text;
 }
 
 /** Objects and arrays become JSON texts, and integers beyond 64 bits their digits. Undefined: SQLite cannot hold the value. */
@@ -127,13 +161,14 @@ function valueOfMember(member: unknown): Value | undefined {
   if (typeof member === 'boolean') return { type: 'integer', value: member ? 1n : 0n };
   if (typeof member === 'string') {
     if (/\p{Surrogate}/u.test(member)) return undefined;
-    return member.includes('\0')
-      ? { type: 'textWithNul', value: member }
-      : { type: 'text', value: member };
+    return textValue(member);
   }
   if (!(member instanceof LosslessNumber)) return { type: 'text', value: stringify(member) ?? '' };
   if (!/[.e]/i.test(member.value))
     return integerOf(member.value) ?? { type: 'text', value: member.value };
   const value = Number(member.value);
-  return Number.isFinite(value) ? { type: 'float', value } : undefined;
+  // The output formats write infinity as 9e999.
+  return Number.isFinite(value) || /^-?9(\.0)?e\+?999$/.test(member.value)
+    ? { type: 'float', value }
+    : undefined;
 }

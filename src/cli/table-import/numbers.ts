@@ -1,5 +1,5 @@
 import type { Value } from '../../protocol/values.ts';
-import type { DecimalMark } from './table.ts';
+import type { DecimalMark, ThousandsMark } from './table.ts';
 
 export type NumberValue = Extract<Value, { type: 'integer' | 'float' }>;
 
@@ -13,11 +13,34 @@ const plainFraction = {
   ',': /^-?(?:0|[1-9]\d{0,7}),\d{1,9}$/,
 };
 
-/** The groups are the sign, the whole part, the fraction and the exponent. Thousands may be set apart. */
-const spelling = {
-  '.': /^([-+−]?)(\d*|[1-9]\d{0,2}(?:[,'’ \u00a0\u202f]\d{3})+)(?:\.(\d+))?(?:e([-+]?\d+))?$/i,
-  ',': /^([-+−]?)(\d*|[1-9]\d{0,2}(?:[.'’ \u00a0\u202f]\d{3})+)(?:,(\d+))?(?:e([-+]?\d+))?$/i,
+/** Banks and accountants write a negative amount as (8.50) or as 8.50-. */
+const accountingNegative = /^\((.+)\)$|^(.+)-$/;
+
+const groupCharacters: Readonly<Record<ThousandsMark, string>> = {
+  '.': '.',
+  ',': ',',
+  "'": "'’",
+  space: ' \u00a0\u202f',
+  none: '',
 };
+
+/** One way to write numbers. */
+export interface Notation {
+  readonly mark: DecimalMark;
+  readonly thousands: ThousandsMark | undefined;
+  /** The groups are the sign, the whole part, the fraction and the exponent. */
+  readonly spelling: RegExp;
+}
+
+/** Without `thousands`, any of the usual marks may separate them. */
+export function notationOf(mark: DecimalMark, thousands: ThousandsMark | undefined): Notation {
+  const allowed = thousands ? groupCharacters[thousands] : Object.values(groupCharacters).join('');
+  const group = `[${allowed.replace(mark, '')}]`;
+  // In India, the groups above the thousands have two digits.
+  const whole = `\\d*|[1-9]\\d{0,2}(?:${group}\\d{3})+${thousands === ',' ? '|[1-9]\\d?(?:,\\d\\d)+,\\d{3}' : ''}`;
+  const spelling = new RegExp(`^([-+−]?)(${whole})(?:[${mark}](\\d+))?(?:e([-+]?\\d+))?$`, 'i');
+  return { mark, thousands, spelling };
+}
 
 /**
  * The number in a cell. Undefined: the cell has none, or SQLite could not hold it.
@@ -25,19 +48,26 @@ const spelling = {
  */
 export function numberIn(
   cell: string,
-  mark: DecimalMark,
+  { mark, spelling, thousands }: Notation,
   isExpected: boolean,
 ): NumberValue | undefined {
   if (plainInteger.test(cell)) return { type: 'integer', value: BigInt(Number(cell)) };
   if (plainFraction[mark].test(cell)) {
     return { type: 'float', value: Number(mark === '.' ? cell : cell.replace(',', '.')) };
   }
-  const [, sign = '', whole = '', fraction = '', exponent] = spelling[mark].exec(cell.trim()) ?? [];
+  const text = cell.trim();
+  const [, bracketed, beforeMinus] = accountingNegative.exec(text) ?? [];
+  const signed = (bracketed ?? beforeMinus) === undefined ? text : `-${bracketed ?? beforeMinus}`;
+  const [, sign = '', whole = '', fraction = '', exponent] = spelling.exec(signed) ?? [];
   const digits = whole.replace(/\D/g, '');
   if (digits === '' && fraction === '') return undefined;
   const mayBeCode =
     /^0\d/.test(whole) ||
-    (fraction === '' && (sign === '+' || whole.includes(' ') || /^\d/.test(exponent ?? '')));
+    (fraction === '' && signed !== text) ||
+    (fraction === '' &&
+      (sign === '+' ||
+        (whole.includes(' ') && thousands !== 'space') ||
+        /^\d/.test(exponent ?? '')));
   if (mayBeCode && !isExpected) return undefined;
   const minus = sign === '' || sign === '+' ? '' : '-';
   if (fraction === '' && exponent === undefined) return integerOf(`${minus}${digits}`);
@@ -91,6 +121,7 @@ export function fits(type: ColumnType, value: Value): boolean {
   return type === (value.type === 'float' ? 'REAL' : 'TEXT');
 }
 
+/** Whether a double may be unable to hold an integer exactly. */
 function isLong(integer: bigint): boolean {
   return !Number.isSafeInteger(Number(integer));
 }

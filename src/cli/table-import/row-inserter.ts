@@ -2,11 +2,14 @@ import type { DatabaseConnection } from '../../../packages/client/src/database-c
 import { ClientError } from '../../../packages/client/src/errors.ts';
 import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
-import type { Chunk, Row } from './table.ts';
+import { type Chunk, type Row, shown, shownValue } from './table.ts';
 
 /** One statement inserts many rows: up to so many values, and about so many characters. */
 const batchValues = 12_000;
 const batchLength = 1024 ** 2;
+
+/** An error message shows at most this many values of a row. */
+const maxShownValues = 12;
 
 const nullValue: Value = { type: 'null' };
 
@@ -17,8 +20,8 @@ export class RefusedRows extends Error {
   /** The line of the first of these rows. */
   readonly line: number;
 
-  constructor(cause: ClientError, first: number, count: number, line: number) {
-    super(cause.message, { cause });
+  constructor(cause: ClientError, detail: string, first: number, count: number, line: number) {
+    super(cause.message + detail, { cause });
     this.first = first;
     this.count = count;
     this.line = line;
@@ -68,7 +71,7 @@ export class RowInserter {
       for (const column of columns) {
         const value = row[column] ?? nullValue;
         this.#values.push(value);
-        if (value.type === 'text' || value.type === 'textWithNul')
+        if (value.type === 'text' || value.type === 'textWithNul' || value.type === 'blob')
           this.#length += value.value.length;
       }
       this.#rowCount++;
@@ -112,6 +115,7 @@ export class RowInserter {
     if (this.#rowCount === 0) return;
     const [values, count, firstLine] = [this.#values, this.#rowCount, this.#firstLine];
     const first = this.counts.read - count;
+    const names = this.#columns.map((i) => this.#target.columns[i]?.name ?? '');
     this.#values = [];
     this.#rowCount = 0;
     this.#length = 0;
@@ -122,7 +126,9 @@ export class RowInserter {
         this.counts.inserted += Number(rowsAffected);
       },
       (error: unknown) => {
-        throw isAboutRows(error) ? new RefusedRows(error, first, count, firstLine()) : error;
+        if (!isAboutRows(error)) throw error;
+        const detail = count === 1 ? valuesAtFault(error.message, names, values) : '';
+        throw new RefusedRows(error, detail, first, count, firstLine());
       },
     );
     // The next call reports the failure.
@@ -136,6 +142,22 @@ export class RowInserter {
     const row = `(${names.map(() => '?').join()})`;
     return `INSERT INTO ${quotedName(table)} (${names.join()}) VALUES ${row}${`,${row}`.repeat(rowCount - 1)}`;
   }
+}
+
+/** Shows the values of the columns that an error names, or those of the whole row. */
+function valuesAtFault(
+  message: string,
+  names: readonly string[],
+  values: readonly Value[],
+): string {
+  const words = new Set(message.slice(message.search(/:|column/) + 1).split(/[^\p{L}\p{N}_]+/u));
+  const all = names.map((name, i) => ({
+    name,
+    text: `${shown(name)} is ${shownValue(values[i])}`,
+  }));
+  const named = all.filter(({ name }) => words.has(name));
+  const texts = (named.length > 0 ? named : all).slice(0, maxShownValues).map(({ text }) => text);
+  return texts.length === 0 ? '' : ` (${texts.join(', ')})`;
 }
 
 /** SQLITE_ERROR from a function in a constraint or trigger, SQLITE_TOOBIG, SQLITE_CONSTRAINT and SQLITE_MISMATCH. */

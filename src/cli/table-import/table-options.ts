@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from 'commander';
 import { choice, integer } from '../../operations/settings/setting-kinds.ts';
 import { parserOf } from '../shared-options.ts';
-import { tableFormats } from './table.ts';
+import { blobEncodings, type ThousandsMark, tableFormats, thousandsMarks } from './table.ts';
 
 const namedDelimiters: Readonly<Record<string, string>> = {
   '\\t': '\t',
@@ -22,19 +22,46 @@ export function tableOptions(): Option[] {
     new Option('--delimiter <CHARACTER>', 'what separates the cells, like ";" or tab').argParser(
       parseDelimiter,
     ),
+    new Option('--quote <CHARACTER>', 'what encloses a cell, or "none"').argParser(parseQuote),
+    new Option('--spaced', 'drop the space after each delimiter'),
+    new Option('--no-spaced', 'a space after a delimiter is part of the cell'),
     new Option('--decimal <MARK>', 'the decimal mark: "." or ","').argParser(
       parserOf(choice(['.', ','])),
     ),
+    new Option(
+      '--thousands <MARK>',
+      `what separates thousands: ".", ",", "'", space or none`,
+    ).argParser(parseThousands),
     new Option('--skip <LINES>', 'the number of lines above the header').argParser(
+      parserOf(integer('LINES', 0, 1_000_000_000)),
+    ),
+    new Option('--skip-footer <LINES>', 'the number of lines below the last row').argParser(
       parserOf(integer('LINES', 0, 1_000_000_000)),
     ),
     new Option('--header', 'the first line has the names of the columns'),
     new Option('--no-header', 'the first line is a row'),
     new Option('--null <TEXT>', 'a cell with this text is NULL, like NA or ""'),
+    new Option('--blobs <ENCODING>', 'how the values for a BLOB column are written')
+      .choices(blobEncodings)
+      .argParser(parserOf(choice(blobEncodings))),
+    new Option('--dry-run', 'show the dialect, the column types and the first rows; load nothing'),
   ];
   return options.map((option) =>
     option.helpGroup('Rows of CSV, TSV, JSON or JSON Lines (what you leave out is detected):'),
   );
+}
+
+function parseQuote(text: string): string {
+  if (text === '' || text.toLowerCase() === 'none') return 'none';
+  if (text.length === 1 && text.trim() !== '') return text;
+  throw new InvalidArgumentError('It must be one character, or none.');
+}
+
+function parseThousands(text: string): ThousandsMark {
+  const name = text === '' ? 'none' : text.replace(/^\s$/, 'space').replace('’', "'").toLowerCase();
+  const mark = thousandsMarks.find((one) => one === name);
+  if (mark !== undefined) return mark;
+  throw new InvalidArgumentError(`It must be ".", ",", "'", space or none.`);
 }
 
 function parseDelimiter(text: string): string {

@@ -6,13 +6,30 @@ export const tableFormats = ['csv', 'tsv', 'json', 'jsonl'] as const;
 
 export type DecimalMark = '.' | ',';
 
+/** What may separate groups of thousands. */
+export const thousandsMarks = ['.', ',', "'", 'space', 'none'] as const;
+export type ThousandsMark = (typeof thousandsMarks)[number];
+
+/** How the values for a BLOB column may be written. */
+export const blobEncodings = ['base64', 'hex', 'text'] as const;
+export type BlobEncoding = (typeof blobEncodings)[number];
+
 /** Where the rows go, and what the user says about the file. Whatever is missing is detected. */
 export interface TableOptions {
   readonly table: string;
   readonly format?: (typeof tableFormats)[number] | undefined;
   readonly encoding?: string | undefined;
   readonly delimiter?: string | undefined;
+  /** One character, or `none`. */
+  readonly quote?: string | undefined;
+  /** Whether the space after each delimiter is dropped. */
+  readonly spaced?: boolean | undefined;
   readonly decimal?: DecimalMark | undefined;
+  readonly thousands?: ThousandsMark | undefined;
+  readonly blobs?: BlobEncoding | undefined;
+  readonly dryRun?: boolean | undefined;
+  /** The number of lines below the last row. */
+  readonly skipFooter?: number | undefined;
   /** The number of lines above the header. */
   readonly skip?: number | undefined;
   readonly header?: boolean | undefined;
@@ -39,8 +56,8 @@ export interface FileTable {
   readonly columns: readonly { readonly name: string; readonly type: string }[];
   /** What was detected, for the user. */
   readonly findings: readonly string[];
-  /** Warnings about the file's content, for the user. Complete after the last chunk. */
-  readonly warnings: readonly string[];
+  /** Warnings and skipped lines, for the user. Call it after the last chunk. */
+  report(): string[];
   /** Reads the file from its beginning. @throws SampleMisleads */
   chunks(): AsyncIterable<Chunk<Row>>;
 }
@@ -62,6 +79,18 @@ export function badLine(file: string, line: number, cause: string): Failure {
 /** A user's text in a message. */
 export function shown(text: string): string {
   return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
+}
+
+/** A value in a message. */
+export function shownValue(value: Value | undefined): string {
+  if (value === undefined || value.type === 'null') return 'NULL';
+  if (value.type === 'blob') return `a blob of ${value.value.length} bytes`;
+  return typeof value.value === 'string' ? shown(value.value) : String(value.value);
+}
+
+/** A text as a value. The wire protocol has a type of its own for a text that contains NUL. */
+export function textValue(value: string): Value {
+  return value.includes('\0') ? { type: 'textWithNul', value } : { type: 'text', value };
 }
 
 /** How often `character` is in `text`. */

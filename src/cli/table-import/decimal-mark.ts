@@ -1,0 +1,51 @@
+import { UsageError } from '../../base/errors.ts';
+import type { CsvColumn } from './csv-column.ts';
+import { type DecimalMark, shown, type TableOptions } from './table.ts';
+
+/**
+ * The decimal mark that the options name, or that the columns of a file show. Returns undefined if
+ * no number depends on it.
+ * @throws UsageError when the numbers can be read in two ways
+ */
+export function decimalMarkOf(
+  file: string,
+  columns: readonly CsvColumn[],
+  delimiter: string,
+  { decimal, null: nullText, thousands }: TableOptions,
+): DecimalMark | undefined {
+  if (decimal !== undefined) return decimal;
+  if (thousands === '.' || thousands === ',') return thousands === '.' ? ',' : '.';
+  const first = (find: (column: CsvColumn) => string | undefined): string | undefined =>
+    columns.map(find).find(Boolean);
+  const ask = (problem: string): UsageError =>
+    new UsageError(
+      `${file} ${problem}: name the decimal mark with --decimal . or --decimal , (see also --thousands)`,
+    );
+  const point = first((column) => column.proofOf('.'));
+  const comma = first((column) => column.proofOf(','));
+  if (point !== undefined && comma !== undefined && delimiter !== ',') {
+    throw ask(`has numbers like ${shown(point)} and like ${shown(comma)}`);
+  }
+  if (point !== undefined) return '.';
+  if (comma !== undefined) return ',';
+
+  const open = columns.filter(
+    (column) => column.ambiguous && column.hasNumbersWith('.') && column.hasNumbersWith(','),
+  );
+  if (open.length === 0) return undefined;
+  // The default is a decimal point. These are the signs that it may separate thousands instead.
+  const isOwnExport = delimiter === ',' && nullText === '';
+  const hint = isOwnExport ? undefined : first((column) => column.hintOf(','));
+  const doubtful = open.find(
+    ({ ambiguous, declared }) =>
+      ambiguous?.includes(',') ||
+      delimiter === ';' ||
+      hint !== undefined ||
+      (declared?.kind === 'integer' && !isOwnExport),
+  )?.ambiguous;
+  if (doubtful === undefined) return '.';
+  const beside = hint === undefined ? '' : ` beside ${shown(hint)}`;
+  throw ask(
+    `has ${shown(doubtful)}${beside}, which may be a fraction or have a mark for thousands`,
+  );
+}

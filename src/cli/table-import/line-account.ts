@@ -1,0 +1,53 @@
+import { counted } from '../../base/trace.ts';
+
+/** Why lines were skipped. */
+export type SkipReason = 'title' | 'empty' | 'footer' | '--skip' | '--skip-footer';
+
+/** The report lists this many ranges for each reason, so that its memory is bounded. */
+const maxRanges = 1000;
+
+interface Skipped {
+  count: number;
+  /** How many of the lines are in `ranges`. */
+  listed: number;
+  readonly ranges: [first: number, last: number][];
+}
+
+/** Records what became of each line of a file: header, part of a row, or skipped. */
+export class LineAccount {
+  headerLines = 0;
+  rowLines = 0;
+  rows = 0;
+  readonly #skipped = new Map<SkipReason, Skipped>();
+
+  /** Lines must be given in ascending order for each reason. An empty range is ignored. */
+  skip(reason: SkipReason, first: number, last: number): void {
+    const count = last - first + 1;
+    if (count <= 0) return;
+    const skipped = this.#skipped.get(reason) ?? { count: 0, listed: 0, ranges: [] };
+    this.#skipped.set(reason, skipped);
+    skipped.count += count;
+    const previous = skipped.ranges.at(-1);
+    if (previous?.[1] === first - 1) previous[1] = last;
+    else if (skipped.ranges.length < maxRanges) skipped.ranges.push([first, last]);
+    else return;
+    skipped.listed += count;
+  }
+
+  /** The lines that were skipped, and a sum over all lines of the file. */
+  report(): string[] {
+    let skippedLines = 0;
+    const lines = [...this.#skipped].map(([reason, { count, listed, ranges }]) => {
+      skippedLines += count;
+      const numbers = ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`));
+      const more = count > listed ? ` and ${count - listed} more` : '';
+      return `skipped ${count === 1 ? 'line' : 'lines'} ${numbers.join(', ')}${more} (${reason})`;
+    });
+    const total = counted(this.headerLines + this.rowLines + skippedLines, 'line');
+    const rows = `${this.rowLines} in ${counted(this.rows, 'row')}`;
+    return [
+      ...lines,
+      `${total}: ${this.headerLines} in the header, ${rows}, ${skippedLines} skipped`,
+    ];
+  }
+}

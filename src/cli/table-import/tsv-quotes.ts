@@ -1,0 +1,64 @@
+import { UsageError } from '../../base/errors.ts';
+import {
+  type CsvDialect,
+  type CsvRecord,
+  csvRecords,
+  isBlank,
+  isFigure,
+  type LineRange,
+} from './csv-records.ts';
+import type { SourceText } from './source-text.ts';
+
+/**
+ * Returns the lines of a record if each of them would be a complete row by itself. Such a record
+ * suggests that a stray quote has swallowed the rows below it.
+ */
+export function swallowedRows(
+  { cells, lastLine, line }: CsvRecord,
+  { delimiter, newline }: CsvDialect,
+): string[][] | undefined {
+  if (lastLine === line || cells.length < 2) return undefined;
+  const rows = cells
+    .join(delimiter)
+    .split(newline)
+    .filter((text) => text.trim() !== '')
+    .map((text) => text.split(delimiter));
+  return rows.length > 1 && rows.every(({ length }) => length === cells.length) ? rows : undefined;
+}
+
+/**
+ * Spreadsheets quote the cells of a TSV file as in CSV, while databases and scripts write quotes as
+ * ordinary characters. Reads the whole file both ways to see which kind it is.
+ * @throws UsageError when both readings give complete but different rows
+ */
+export async function usesQuotes(
+  source: SourceText,
+  dialect: CsvDialect,
+  range: LineRange,
+  width: number,
+): Promise<boolean> {
+  const isMisfit = (record: CsvRecord): boolean =>
+    record.problem !== undefined || (record.cells.length !== width && !isBlank(record));
+  let misfits = 0;
+  let swallowing: CsvRecord | undefined;
+  for await (const records of csvRecords(source, dialect, range)) {
+    for (const record of records) {
+      if (record.line === range.first && record.quoted.length === width) return true;
+      if (isMisfit(record)) misfits++;
+      else if (swallowing === undefined && swallowedRows(record, dialect)) swallowing = record;
+    }
+  }
+  if (misfits === 0 && swallowing === undefined) return true;
+  let plainMisfits = 0;
+  for await (const records of csvRecords(source, { ...dialect, quote: undefined }, range)) {
+    plainMisfits += records.filter(isMisfit).length;
+  }
+  if (plainMisfits !== misfits) return misfits < plainMisfits;
+  if (swallowing === undefined) return true;
+  // Text inside a real cell would not line up into a column of figures.
+  const rows = swallowedRows(swallowing, dialect) ?? [];
+  if (swallowing.cells.some((_, i) => rows.every((row) => isFigure(row[i])))) return false;
+  throw new UsageError(
+    `${source.name}, line ${swallowing.line}: a quote may begin a cell that ends in line ${swallowing.lastLine}, or be an ordinary character: say which with --quote '"' or --quote none`,
+  );
+}

@@ -1,0 +1,119 @@
+import { isDeepStrictEqual } from 'node:util';
+import t from 'tap';
+import { seededRandom } from '../../../src/base/random.ts';
+import { numberSetting } from '../../support/settings.ts';
+import { importerFor } from './importer.ts';
+
+t.setTimeout(600_000);
+
+const { load } = await importerFor(t);
+
+const words = ['tea', 'Müller', 'café au lait', 'a, b', 'x; y', '12"', '"Blue" one', 'p|q', "it's"];
+const breaks = ['two\nlines', 'a\r\nb', 'tab\there', 'end\r', '"', '""'];
+const titles = [
+  ['Account statement'],
+  ['Account:', 'Giro'],
+  ['Prices, as of May'],
+  ['From:', '01.01.2026'],
+  [],
+];
+const footers = [['Closing balance', '1.300,00 EUR'], ['Total', '12'], ['Source: our own figures']];
+
+/** Makes a random table, writes it in a random dialect, and knows the flags that describe the file. */
+function randomFile(random) {
+  const pick = (list) => list[random.int(0, list.length - 1)];
+  const chance = (percent) => random.int(1, 100) <= percent;
+  const some = (most, make) => Array.from({ length: random.int(0, most) }, make);
+  const delimiter = pick([',', ';', '\t', '|']);
+  const decimal = pick(['.', ',']);
+  const thousands = pick(['none', 'none', decimal === '.' ? ',' : '.', "'"]);
+  const quoting = pick(['minimal', 'minimal', 'all', ...(delimiter === '\t' ? ['none'] : [])]);
+  const spaced = delimiter !== '\t' && chance(15);
+  const isPadded = chance(30);
+  const grouped = (digits) =>
+    thousands === 'none' ? digits : digits.replace(/\B(?=(\d{3})+$)/g, thousands);
+  const texts = quoting === 'none' ? [...words, '"Open', '"Open'] : [...words, ...breaks];
+  const kinds = {
+    integer: () => {
+      const value = BigInt(random.int(-(10 ** 3), 10 ** random.int(1, 8)));
+      return [value, grouped(String(value))];
+    },
+    real: () => {
+      const [whole, cents] = [random.int(0, 10 ** random.int(1, 7)), random.int(10, 99)];
+      return [Number(`${whole}.${cents}`), `${grouped(String(whole))}${decimal}${cents}`];
+    },
+    text: () => Array(2).fill(`${pick(texts)}${pick(['', ' x'])}`),
+    date: () => Array(2).fill(`${random.int(10, 28)}.01.2026`),
+  };
+  const types = Array.from({ length: random.int(3, 6) }, () => pick(Object.keys(kinds)));
+  const names = types.map((type, i) => `${type} ${'abcdef'[i]}`);
+  const cells = Array.from({ length: chance(2) ? 2500 : random.int(2, 12) }, (_, row) =>
+    types.map((type, i) => {
+      if (row < 2 || i === 0 || !chance(10)) return kinds[type]();
+      return [type === 'integer' || type === 'real' ? null : '', ''];
+    }),
+  );
+  const field = (text) => {
+    const needsQuotes = quoting === 'all' || /["\r\n]/.test(text) || text.includes(delimiter);
+    return needsQuotes && quoting !== 'none' ? `"${text.replaceAll('"', '""')}"` : text;
+  };
+  const line = (row) =>
+    (isPadded ? types.map((_, i) => row[i] ?? '') : row)
+      .map(field)
+      .join(delimiter + (spaced ? ' ' : ''));
+  const above = chance(50) ? some(12, () => pick(titles)) : [];
+  const below = chance(40) ? [[], pick(footers)] : [];
+  const body = cells.flatMap((row, i) => [
+    ...(i > 0 && chance(3) ? [[]] : []),
+    row.map(([, text]) => text),
+  ]);
+  const newline = pick(['\n', '\r\n']);
+  const text = [...above, names, ...body, ...below].map(line).join(newline) + pick(['', newline]);
+  const encoding = pick(['utf-8', 'utf-8', 'utf-16le', 'windows-1252']);
+  const mark = encoding === 'utf-16le' || (encoding === 'utf-8' && chance(30)) ? '\ufeff' : '';
+  const bytes = Buffer.from(mark + text, encoding === 'windows-1252' ? 'latin1' : encoding);
+  const flags = {
+    '--delimiter': { delimiter },
+    '--decimal': { decimal },
+    '--thousands': { thousands },
+    '--quote': { quote: quoting === 'none' ? 'none' : '"' },
+    '--skip': { skip: above.length },
+    '--skip-footer': { skipFooter: below.length },
+    '--header': { header: true },
+    '--encoding': { encoding },
+  };
+  const rows = cells.map((row) => row.map(([value]) => value));
+  // Without any other sign of the notation, 12.500 has a decimal point, as the manual says.
+  const written = cells.flatMap((row) => row.filter(([value]) => typeof value !== 'string'));
+  const lacksEvidence = thousands === '.' && !written.some(([, cell]) => /,|\..*\./.test(cell));
+  return { bytes, flags, names, rows, text, given: lacksEvidence ? { thousands } : {} };
+}
+
+t.test(
+  'a random table in a random dialect loads exactly, at once or with the flags that the errors name',
+  async (t) => {
+    const first = numberSetting('DIALECT_SEED', 1);
+    const count = numberSetting('DIALECT_SEEDS', { short: 150, full: 600 });
+    let unaided = 0;
+    for (let seed = first; seed < first + count; seed++) {
+      const { bytes, flags, given, names, rows, text } = randomFile(seededRandom(seed));
+      let options = given;
+      let result = await load(bytes, options);
+      if (result.error === undefined) unaided++;
+      while (result.error !== undefined) {
+        const named = result.error.match(/--[a-z-]+/g) ?? [];
+        const more = Object.assign({ ...options }, ...named.map((flag) => flags[flag]));
+        if (isDeepStrictEqual(more, options)) break;
+        options = more;
+        result = await load(bytes, options);
+      }
+      const lineCount = text.replace(/\n$/, '').split('\n').length;
+      const isExact = isDeepStrictEqual([result.names, result.rows], [names, rows]);
+      if (!(isExact && result.said.includes(`\n${lineCount} lines: `))) {
+        const shown = JSON.stringify([text.slice(0, 600), options, result.error ?? result.said]);
+        t.fail(`DIALECT_SEED=${seed}: ${shown}`, { diagnostic: false });
+      }
+    }
+    t.ok(unaided > 0.75 * count, `${unaided} of ${count} files needed no flag`);
+  },
+);

@@ -1,0 +1,174 @@
+import t from 'tap';
+import { dqlited } from '../../support/command-line.ts';
+import { importerFor } from './importer.ts';
+
+t.setTimeout(300_000);
+
+const { address, exec, load, path, select } = await importerFor(t);
+const numbered = (count, line) =>
+  Array.from({ length: count }, (_, i) => `${line(i + 1)}\n`).join('');
+const rowsOf = async (...args) => {
+  const { error, rows } = await load(...args);
+  return error ?? rows.map((row) => row.join('|')).join(' / ');
+};
+
+t.test('a remark beside a row does not turn the rows above it into a title', async (t) => {
+  const people =
+    'name,city,\nAda,Oslo,\nBo,Rome,\nCy,Bern,\n,,\nDi,Graz,\nEd,Linz,call back\nFlo,Kiel,\n';
+  t.match(await load(people), {
+    names: ['name', 'city', 'column_3'],
+    said: /skipped line 5 \(empty\)\n8 lines: 1 in the header, 6 in 6 rows, 1 skipped\nloaded 6 rows/,
+  });
+  t.match(
+    await rowsOf('name,city,\nAda,Oslo,\n,,\nEd,Linz,call\nFlo,Kiel,write\n'),
+    /--skip 0 or --skip 3/,
+  );
+  t.match(await rowsOf('name,\nAda,\nBo,\nEd,call back\nFlo,\n'), /--skip 0 or --skip 3/);
+  t.match(await rowsOf('a,b\n1,2\n3,4\n\nx,y,z\n5,6,7\n'), /--skip 0 or --skip 4/);
+  t.match(await rowsOf('Konto;Giro\n\nTag;Betrag\n01.01.2026;5\n'), /--skip 0 or --skip 2/);
+  t.match(await rowsOf('2026-01-01,tea\n2026-01-02,milk\n'), /--no-header/);
+  t.equal(await rowsOf('note\nx\ny\nz\na;b\nc;d\n'), 'x / y / z / a;b / c;d');
+});
+
+t.test(
+  'a bank statement loads without flags, and each of its lines is accounted for',
+  async (t) => {
+    const table = `Tag;Text;Betrag\n${numbered(7, (i) => `0${i}.01.2026;Kauf;-8,50`)}`;
+    t.match(await load(`Konto Giro\n\n${table}\nKontostand;1.300,00 EUR\n`), {
+      said: /Betrag REAL.*lines 1-2 \(title\).*line 11 \(empty\).*line 12 \(footer\)\n12 lines: 1 in the header, 7 in 7 rows, 4 skipped/s,
+    });
+    for (const title of [
+      numbered(300, (i) => `Zeile ${i};Wert, ${i}`),
+      '"Giro" Konto\nIBAN;DE12\n',
+    ]) {
+      t.match(await load(`${title}${table}Kontostand;1.300,00 EUR`), { said: /loaded 7 rows/ });
+    }
+  },
+);
+
+t.test('a last line that could be a row is not skipped without a flag', async (t) => {
+  const table = 'id,name,n\n1,a,2\n2,b,3\n';
+  t.match(await rowsOf(`${table}3,c`), /line 4: 2 cells instead of 3.*--skip-footer 1/);
+  t.match(await rowsOf(`${table}\n3,c\n`), /line 5: 2 cells.*--skip-footer 1/);
+  t.match(await rowsOf(`${table}\nTotal,,5\n\n`), /--skip-footer 2 or --skip-footer 0/);
+  t.match(await load(`${table}\nTotal,,5\n\n`, { skipFooter: 2 }), {
+    said: /lines 5-6 \(--skip-footer\).*loaded 2 rows/s,
+  });
+  t.equal(await rowsOf(`${table}\nTotal,,5\n`, { skipFooter: 0 }), '1|a|2 / 2|b|3 / Total||5');
+  t.match(await load(`${table}Total,,5\n`), {
+    said: /--skip-footer 1 leaves it out.*loaded 3 rows/s,
+  });
+});
+
+t.test('the whole file shows whether the quotes of a TSV file are characters', async (t) => {
+  const head = 'id\ttitle\tyear\n';
+  t.equal(
+    await rowsOf(`${head}1\t"Unfinished\t1983\n2\tSingle 12"\t1991\n`),
+    '1|"Unfinished|1983 / 2|Single 12"|1991',
+  );
+  t.equal(await rowsOf(`${head}1\t"Blue" and others\t1983\n`), '1|"Blue" and others|1983');
+  t.equal(await rowsOf(`${head}1\t"two\nlines, ""so"""\t1983\n`), '1|two\nlines, "so"|1983');
+  t.match(await rowsOf('a\tb\nx\t"y\nz\tw"\n'), /--quote '"' or --quote none/);
+  const late = await load(
+    `${head}0\t"Blue"\t1\n${numbered(9000, (i) => `${i}\tPlain\t1990`)}1\t"Open\t2\n`,
+  );
+  t.strictSame([late.rows[0][1], late.rows.length], ['"Blue"', 9002]);
+  t.equal(await rowsOf("a,b\n'x,y','it''s'\n", { quote: "'" }), "x,y|it's");
+});
+
+t.test('quoted cells keep their line ends, also after a space', async (t) => {
+  t.equal(
+    await rowsOf('id,state\r\n1,done\r\n2,"done\r"\r\n3,done\r\n'),
+    '1|done / 2|done\r / 3|done',
+  );
+  t.equal(await rowsOf('id, note, n\n1, "a, b\nc", 2\n'), '1|a, b\nc|2');
+  t.equal(await rowsOf('id, note\n1, a\n', { spaced: false }), '1| a');
+  t.equal(await rowsOf('id,note\r1,"a\nb\nc"\r2,d\r'), '1|a\nb\nc / 2|d');
+});
+
+t.test('all columns together show what a point in a number means', async (t) => {
+  const towns = 'Stadt\tEinwohner\tBetriebe\nAburg\t1.250.000\t12.500\nCdorf\t950\t12\n';
+  t.equal(await rowsOf(towns), 'Aburg|1250000|12500 / Cdorf|950|12');
+  t.match(await rowsOf('a\tb\n12.500\t3,50 €\n'), /"12.500" beside "3,50 €".*--decimal/);
+  t.equal(await rowsOf('a\tb\n12.500\t192.168.100.200\n'), '12.5|192.168.100.200');
+  t.equal(await rowsOf('a\tb\n12.500\tx\n', { thousands: '.' }), '12500|x');
+  t.equal(await rowsOf('a\tb\n1,500\tx\n', { thousands: 'none' }), '1.5|x');
+  t.equal(await rowsOf('a;b;c\n8,50-;(1.200,25);(3)\n'), '-8.5|-1200.25|(3)');
+  t.equal(await rowsOf('a\tb\n1 500\tx\n', { thousands: 'space' }), '1500|x');
+  t.match(await rowsOf('a\n12.500\n', {}, 'CREATE TABLE t(a INTEGER)'), /--decimal/);
+  const late = await load(`a\tb\n${numbered(20_000, () => '12.500\t1')}1.200\t1.250.000\n`);
+  t.equal(late.rows[0][0], 12_500n);
+});
+
+t.test(
+  'values fit the declared type of a column, or the import says that they do not',
+  async (t) => {
+    const paid = 'CREATE TABLE t(paid BOOLEAN)';
+    t.equal(await rowsOf('paid\nTRUE\nFALSE\nwahr\n1\n', {}, paid), '1 / 0 / 1 / 1');
+    t.match(await load('paid\nTRUE\nmaybe\n', {}, paid), {
+      said: /paid is declared BOOLEAN.*1 value, first "maybe" in line 3/,
+    });
+    const blob = 'CREATE TABLE t(b BLOB)';
+    const bytes = async (...args) =>
+      (await load(...args)).error ?? (await select('SELECT quote(b) FROM t')).join();
+    t.equal(await bytes('b\nAP8=\n', {}, blob), "X'00FF'");
+    t.equal(await bytes('{"b":"AP8="}', {}, blob), "X'00FF'");
+    t.match(await bytes('b\n00ff\n', {}, blob), /--blobs hex/);
+    t.equal(await bytes('b\n00ff\n', { blobs: 'hex' }, blob), "X'00FF'");
+    t.equal(await bytes('b\ntest\nplain text\n', {}, blob), "'test','plain text'");
+    t.match(await load('{"n":"many"}', {}, 'CREATE TABLE t(n INTEGER)'), {
+      said: /n is declared INTEGER.*"many" in line 1/,
+    });
+  },
+);
+
+t.test('an error in JSON names the key and the value', async (t) => {
+  t.match(
+    await rowsOf('{"id":1}\n{"id":"x"}', {}, 'CREATE TABLE t(id INTEGER PRIMARY KEY)'),
+    /line 2: datatype mismatch \("id" is "x"\)/,
+  );
+  t.match(await rowsOf('{"a":1,"n":1e400}'), /"n" has the value 1e400/);
+  t.match(await rowsOf('{"a":1,"n":NaN}'), /no valid JSON.* at "n":NaN/);
+});
+
+t.test('foreign keys are checked at the end, and the error names the line at fault', async (t) => {
+  const staff = 'CREATE TABLE t(id INTEGER PRIMARY KEY, boss INTEGER REFERENCES t)';
+  const large = `id,boss\n1,7001\n${numbered(7000, (i) => `${i + 1},`)}`;
+  t.match(await load(large, {}, staff), { said: /loaded 7001 rows/ });
+  t.match(
+    await rowsOf(`${large}9000,99999\n`, {}, staff),
+    /line 7003: FOREIGN KEY.*"boss" is 99999/,
+  );
+  const deferred = `CREATE TABLE p(a, b, PRIMARY KEY (a, b)); INSERT INTO p VALUES (1, 'x');
+    CREATE TABLE t(a, b, FOREIGN KEY (a, b) REFERENCES p DEFERRABLE INITIALLY DEFERRED)`;
+  t.match(await rowsOf('a,b\n1,x\n1,y\n', {}, deferred), /line 3: FOREIGN KEY/);
+  await exec('BEGIN');
+  t.match(await rowsOf('id,boss\n1,2\n2,\n3,99\n', {}, staff), /line 4: FOREIGN KEY/);
+  t.match(await load(large, {}, staff), { said: /loaded 7001 rows/ });
+  await exec('COMMIT');
+});
+
+t.test(
+  '--dry-run shows the dialect, the types and the first rows, and loads nothing',
+  async (t) => {
+    await load(`Title\nid;price\n${numbered(30, (i) => `${i};1.000,5`)}end\n`);
+    const flags = [
+      '--table',
+      'other',
+      '--dry-run',
+      '--quote',
+      'none',
+      '--thousands',
+      '.',
+      '--skip-footer',
+      '1',
+    ];
+    const { code, out } = await dqlited(['import', 'app', path, ...flags, '-s', address]);
+    t.equal(code, 0);
+    t.match(
+      out,
+      /semicolons, no quoting, decimal commas.*\(id INTEGER, price REAL\).*1000\.5.*would load 30 rows/s,
+    );
+    t.strictSame(await select("SELECT 1 FROM sqlite_schema WHERE name = 'other'"), []);
+  },
+);

@@ -1,0 +1,42 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { PassThrough, Readable } from 'node:stream';
+import { Connection } from '../../../packages/client/src/connection.ts';
+import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
+import { isExpected } from '../../../src/base/errors.ts';
+import { importTable } from '../../../src/cli/table-import/import-table.ts';
+import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+
+/** A server, and one connection that imports into the table `t` of its database `app`. */
+export async function importerFor(t) {
+  const folder = await temporaryDirectory(t);
+  const { address } = await daemonFor(t);
+  const connection = await DatabaseConnection.open(await Connection.open(address), 'app');
+  t.teardown(() => connection.close());
+  const path = join(folder, 'file');
+  const exec = (sql, values = []) => connection.exec(sql, values);
+  const select = async (sql) => {
+    const all = [];
+    for await (const { rows } of connection.query(sql, [])) {
+      all.push(...rows.map((row) => row.map((cell) => cell.value ?? null)));
+    }
+    return all;
+  };
+  /** Returns what the import has said, or its error, and the table's names and rows. */
+  const load = async (content, options = {}, schema = '') => {
+    writeFileSync(path, content);
+    const [out, err] = [new PassThrough(), new PassThrough()];
+    const terminal = { in: Readable.from([]), out, err, environment: {} };
+    await exec(`DROP TABLE IF EXISTS t; ${schema}`);
+    try {
+      await importTable(terminal, path, { table: 't', ...options }, connection, undefined);
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+      return { error: error.message };
+    }
+    const names = (await select("SELECT name FROM pragma_table_info('t')")).flat();
+    const rows = names.length === 0 ? [] : await select('SELECT * FROM t');
+    return { said: String(err.read() ?? ''), printed: String(out.read() ?? ''), names, rows };
+  };
+  return { address, exec, load, path, select };
+}

@@ -1,0 +1,107 @@
+import { writeFileSync } from 'node:fs';
+import { isDeepStrictEqual } from 'node:util';
+import t from 'tap';
+import { seededRandom } from '../../../src/base/random.ts';
+import { sqlite } from '../../support/native-sqlite.ts';
+import { numberSetting } from '../../support/settings.ts';
+import { sqlCommand } from '../sql-command.ts';
+import { importerFor } from './importer.ts';
+
+t.setTimeout(600_000);
+
+const { address, exec, load, path, select } = await importerFor(t);
+
+const pieces = [
+  ...'",;|\t\n\r \0\'\\é😀x',
+  '\r\n',
+  'NULL',
+  '007',
+  '1,5',
+  '1.250',
+  "x'00'",
+  'Total',
+  'sep=;',
+  'AAAA',
+];
+
+function randomTable(random) {
+  const pick = (list) => list[random.int(0, list.length - 1)];
+  const bytes = (count) => Buffer.from(Array.from({ length: count }, () => random.int(0, 255)));
+  const float = () => bytes(8).readDoubleLE() || 0;
+  const makers = {
+    INTEGER: () => ({
+      type: 'integer',
+      value: pick([0n, 2n ** 63n - 1n, -(2n ** 63n), bytes(8).readBigInt64LE()]),
+    }),
+    REAL: () => ({
+      type: 'float',
+      value: pick([float(), float(), 1.125, 5, 1e20, 5e-324, 1 / 0, -1 / 0]),
+    }),
+    TEXT: () => ({
+      type: 'textWithNul',
+      value: Array.from({ length: random.int(0, 4) }, () => pick(pieces)).join(''),
+    }),
+    BLOB: () => ({ type: 'blob', value: bytes(random.int(0, 7)) }),
+    BOOLEAN: () => ({ type: 'integer', value: pick([0n, 1n]) }),
+    DATE: () => ({ type: 'text', value: `2026-01-${random.int(10, 28)}` }),
+  };
+  const types = Array.from({ length: random.int(1, 4) }, () => pick(Object.keys(makers)));
+  const names = types.map((_, i) => `"${pick(['c', 'a b', 'a,b', 'a;b', 'q""', '20'])}${i}"`);
+  const rows = Array.from({ length: random.int(0, 8) }, () =>
+    types.map((type) => (random.int(0, 3) === 0 ? { type: 'null' } : makers[type]())),
+  );
+  return { definition: names.map((name, i) => `${name} ${types[i]}`).join(), names, rows };
+}
+
+t.test('random tables come back the same from every format that can be imported', async (t) => {
+  const first = numberSetting('ROUND_TRIP_SEED', 1);
+  const count = numberSetting('ROUND_TRIP_SEEDS', { short: 25, full: 100 });
+  for (let seed = first; seed < first + count; seed++) {
+    const { definition, names, rows } = randomTable(seededRandom(seed));
+    await exec(`DROP TABLE IF EXISTS source; CREATE TABLE source (${definition})`);
+    const tuples = rows.map((row) => `(${row.map(() => '?')})`);
+    if (rows.length > 0) await exec(`INSERT INTO source VALUES ${tuples}`, rows.flat());
+    const exact = names.map(
+      (name) => `typeof(${name}), iif(typeof(${name}) = 'real', ${name}, hex(${name}))`,
+    );
+    const contentOf = (table) => select(`SELECT ${exact} FROM ${table}`);
+    const wanted = await contentOf('source');
+    const check = (format, text, got) => {
+      if (isDeepStrictEqual(got, wanted)) return;
+      t.fail(`ROUND_TRIP_SEED=${seed}, ${format}: ${JSON.stringify([definition, text, got])}`, {
+        diagnostic: false,
+      });
+    };
+    for (const format of ['csv', 'json', 'arrays']) {
+      const { out } = await sqlCommand(address, [
+        'app',
+        '--format',
+        format,
+        'SELECT * FROM source',
+      ]);
+      const answer = await fetch(`http://${address}/app?format=${format}`, {
+        method: 'POST',
+        body: 'SELECT * FROM source',
+      });
+      for (const text of new Set([out, await answer.text()])) {
+        const { error } = await load(
+          text,
+          format === 'csv' ? { null: '' } : {},
+          `CREATE TABLE t (${definition})`,
+        );
+        check(format, text, error ?? (await contentOf('t')));
+      }
+    }
+    const { out: script } = await sqlCommand(address, ['app', '.dump source']);
+    await exec('DROP TABLE source');
+    const { err } = await sqlCommand(address, ['app'], script);
+    check('SQL', script, err || (await contentOf('source')));
+    if (seed % 10 !== 0) continue;
+    writeFileSync(path, script);
+    t.equal(
+      sqlite(':memory:', `.read ${path}`, 'SELECT count(*) FROM source').trim(),
+      `${rows.length}`,
+    );
+  }
+  t.pass(`${count} tables`);
+});
