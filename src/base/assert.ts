@@ -1,6 +1,6 @@
 /** A bug in this program. No code catches this error: the process ends, and its supervisor restarts it. */
 class AssertionError extends Error {
-  override readonly name = 'AssertionError';
+  override readonly name: string = 'AssertionError';
 }
 
 /**
@@ -9,6 +9,20 @@ class AssertionError extends Error {
  */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
+}
+
+/**
+ * A bug that can have damaged only the state of one client's session. The server discards that
+ * session and keeps running. If it stopped, the client would retry its request on the next leader,
+ * and one statement could take down a whole cluster.
+ */
+export class SessionBug extends AssertionError {
+  override readonly name = 'SessionBug';
+}
+
+/** Like `assert`, for a session's own state. Never use it for what sessions share: pages, locks, the log or Raft. */
+export function assertSession(condition: unknown, message: string): asserts condition {
+  if (!condition) throw new SessionBug(message);
 }
 
 /** Marks code that must never run. The compiler reports an error here when a union gets a case that is not handled. */

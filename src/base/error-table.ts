@@ -306,7 +306,7 @@ const ownErrors = {
     wire: 516,
     message:
       'transaction rolled back because it was idle for too long: see --idle-transaction-timeout',
-    doc: 'The next request gets this error and is not executed. No transaction is open any more.',
+    doc: 'Nothing of the transaction is stored. Statements get this error until the client [ends it](transactions.md#when-a-transaction-fails).',
   },
   transactionKilled: {
     wire: 516,
@@ -316,7 +316,12 @@ const ownErrors = {
   notRepeated: {
     wire: 516,
     message: 'rolled back on the way to an SQL thread, run it again',
-    doc: 'The [repetition](compatibility.md#statements-that-run-again) has failed or given other results; the text says why. No transaction is open, and nothing of it is stored. The next one of this connection begins on a thread.',
+    doc: 'The [repetition](compatibility.md#statements-that-run-again) has failed or given other results; the text says why. Nothing of the transaction is stored, and statements get this error until the client ends it. The next transaction of this connection begins on a thread.',
+  },
+  transactionAborted: {
+    wire: 516,
+    message: 'the transaction was rolled back after an error, end it with ROLLBACK',
+    doc: 'An earlier statement ran into a limit or was interrupted, and took its transaction with it; the text repeats that error. The statement was not executed.',
   },
   queryStalled: {
     wire: 9,
@@ -378,6 +383,11 @@ const ownErrors = {
     message: 'the SQL engine was restarted: open the database again',
     doc: 'SQLite failed inside. Open transactions were rolled back; committed data is not affected.',
   },
+  sessionFailed: {
+    wire: 2,
+    message: 'internal error in this session, which the server has closed: its log has the details',
+    doc: 'A bug of dqlited: please report it. The request has committed nothing, and an open transaction was rolled back. Other clients are not affected.',
+  },
   stateMachineStopped: {
     wire: 10,
     message: 'this server serves no databases any more: its log says why',
@@ -417,6 +427,9 @@ const ownErrors = {
  * the client unchanged.
  */
 export const errorTable = { ...errorsOfC, ...ownErrors };
+
+/** SQLITE_BUSY_SNAPSHOT: a transaction has conflicted with another one, and has to run again. */
+export const conflictCode = 517;
 
 /** Names one row of the error table. Compare this name, never the text. */
 export type ErrorName = keyof typeof errorTable;

@@ -5,20 +5,26 @@ export const storedPragmas: ReadonlySet<string> = new Set([
   'user_version',
 ]);
 
-/** Pragmas whose argument names a table or concerns the database, and so changes nothing about the connection. */
-export const databasePragmas: ReadonlySet<string> = new Set([
-  ...storedPragmas,
+/** The pragmas whose rows SQLite takes from its cached schema while it compiles them. */
+export const schemaPragmas: ReadonlySet<string> = new Set([
   'foreign_key_check',
   'foreign_key_list',
-  'incremental_vacuum',
   'index_info',
   'index_list',
   'index_xinfo',
-  'integrity_check',
-  'optimize',
-  'quick_check',
   'table_info',
   'table_list',
   'table_xinfo',
+]);
+
+export const integrityPragmas: ReadonlySet<string> = new Set(['integrity_check', 'quick_check']);
+
+/** Pragmas whose argument names a table or concerns the database, and so changes nothing about the connection. */
+export const databasePragmas: ReadonlySet<string> = new Set([
+  ...storedPragmas,
+  ...schemaPragmas,
+  ...integrityPragmas,
+  'incremental_vacuum',
+  'optimize',
   'wal_checkpoint',
 ]);

@@ -1,3 +1,4 @@
+import { SessionBug } from '../base/assert.ts';
 import { DqliteError, WireError } from '../base/errors.ts';
 import type { Frame } from '../protocol/framer.ts';
 import { textOfName } from '../protocol/kinds.ts';
@@ -60,7 +61,7 @@ export class RequestLoop {
   get status(): Omit<SessionStatus, 'id'> {
     const { identity, idleMs, open } = this.session;
     const { statement } = this;
-    const isOpen = open?.inTransaction === true;
+    const isOpen = open?.transaction.isOpen === true;
     return {
       client: this.#output.client,
       user: identity.name,
@@ -203,6 +204,7 @@ export class RequestLoop {
   /** Answers with a failure, as soon as what it says is certain. */
   *#fail(error: unknown): Steps {
     const { session } = this;
+    if (error instanceof SessionBug) return session.discard(error);
     let failure = errorOf(error, session.open, session.shared.engine);
     const { open } = session;
     if (open !== undefined && !open.lost) {

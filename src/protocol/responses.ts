@@ -115,7 +115,7 @@ export const responseTable = {
   ran: {
     type: 6,
     schemas: [extensionSchema],
-    doc: 'Answers RUN behind the rows. `rowsAffected` counts the rows that this statement has changed. `inTransaction` is 1 while an explicit transaction is open. `bound` is 1 when the session has settings or temporary tables of its own, which another one would lack. A server that has applied the entry `index` of the log shows what this statement has seen and done.',
+    doc: 'Answers RUN behind the rows. `rowsAffected` counts the rows that this statement has changed. `inTransaction` is 1 while an explicit transaction is open, or aborted and not yet ended by the client. `bound` is 1 when the session has settings or temporary tables of its own, which another one would lack. A server that has applied the entry `index` of the log shows what this statement has seen and done.',
     fields: {
       lastInsertId: int64,
       rowsAffected: uint64,

@@ -52,6 +52,8 @@ export function createGateway(
         { database, table },
         'a table is being rebuilt: DROP TABLE ran no actions of foreign keys',
       ),
+    onSessionBug: (err, database) =>
+      logger.error({ err, database }, 'closed a session after an internal error: please report it'),
     onClientMemoryFull: seldom((heldBytes) =>
       logger.warn({ heldBytes }, 'the memory for clients is used up: see --max-client-memory'),
     ),

@@ -1,8 +1,10 @@
 import { DqliteError, errorTable } from '../base/errors.ts';
-import { firstKeyword, onlyReads } from '../base/sql-kinds.ts';
+import { repeatsFailedCommit } from '../base/savepoints.ts';
+import { firstKeyword, onlyReads, transactionControlOf } from '../base/sql-kinds.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
-import type { Parameters } from '../protocol/parameters.ts';
+import { noParameters, type Parameters } from '../protocol/parameters.ts';
+import { errorOfFailedCommit, type FailedCommit, failedCommitOf } from './failed-commit.ts';
 import type { Opening } from './idle-sessions.ts';
 import {
   hasLostDatabase,
@@ -10,13 +12,20 @@ import {
   isInDoubt,
   isRefusal,
   isRollbackByServer,
+  isSessionFailure,
   OutcomeUnknown,
   TransactionLost,
 } from './outcomes.ts';
 import { newState, type SessionState } from './session-state.ts';
 import type { Sessions } from './sessions.ts';
 import { beginsReadOnly, mayCommit } from './statement-effects.ts';
-import type { Ran, RowsReader, StatementDetails, WireSession } from './wire-session.ts';
+import {
+  noReader,
+  type Ran,
+  type RowsReader,
+  type StatementDetails,
+  type WireSession,
+} from './wire-session.ts';
 
 /** How often a statement is sent again before the client gets the error. */
 const MAX_REPETITIONS = 10;
@@ -51,6 +60,8 @@ export class ClientSession {
   #lost: TransactionLost | undefined;
   /** An error that SQLite would never give, so no client expects it. The rest of the client's request fails with it. */
   #halted: Error | undefined;
+  /** The last statement was a COMMIT that failed and ended its transaction. */
+  #failedCommit: FailedCommit | undefined;
   /** The open transaction has begun as READONLY. */
   #onlyReads = false;
   /** If the next statement is a BEGIN, it takes the write lock. */
@@ -86,7 +97,9 @@ export class ClientSession {
   get portableState(): SessionState | undefined {
     const isPortable =
       this.#lost === undefined && !this.inTransaction && this.#state.irreplaceable === 0;
-    return isPortable ? this.#state : undefined;
+    if (!isPortable) return undefined;
+    const failedCommit = this.#failedCommit;
+    return failedCommit === undefined ? this.#state : { ...this.#state, failedCommit };
   }
 
   /** The session cannot be used any more. */
@@ -106,6 +119,8 @@ export class ClientSession {
    */
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
     this.#checkLength(given);
+    if (this.#failedCommit !== undefined) await this.#leaveFailedCommit(this.#failedCommit, given);
+    if (this.lost && firstKeyword(given) === 'BEGIN') this.forgetLostTransaction();
     const { inTransaction } = this;
     const isReadOnly = beginsReadOnly(given);
     const isExclusive = this.#beginsExclusive && firstKeyword(given) === 'BEGIN';
@@ -123,8 +138,37 @@ export class ClientSession {
     } catch (error) {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
       if (isConflict(error)) this.conflicts++;
-      throw error;
+      const action = transactionControlOf(sql)?.action;
+      const isGone = (inTransaction || this.lost) && !this.inTransaction && !this.#closed;
+      if (isGone && (action === 'commit' || action === 'release')) {
+        this.#failedCommit = failedCommitOf(error);
+      }
+      if (!isGone || action !== 'rollback' || !(await this.#replaceLostTransaction())) throw error;
+      return this.#ask(sql, { ask, reader, commits: false });
     }
+  }
+
+  /**
+   * Does what the leader does after a failed COMMIT, because the next statement may reach another
+   * session. @throws the same error again for a retry of the COMMIT
+   */
+  async #leaveFailedCommit(failedCommit: FailedCommit, sql: string): Promise<void> {
+    const control = transactionControlOf(sql);
+    if (repeatsFailedCommit(control)) throw errorOfFailedCommit(failedCommit);
+    if (control?.action === 'rollback') {
+      if (isRollbackByServer(this.#halted)) this.#halted = undefined;
+      await this.#replaceLostTransaction();
+    }
+    this.#failedCommit = undefined;
+  }
+
+  /** Begins an empty transaction, so that the ROLLBACK of one that is gone succeeds. Returns false if the session cannot continue. */
+  async #replaceLostTransaction(): Promise<boolean> {
+    this.forgetLostTransaction();
+    if (this.lost) return false;
+    const ask = (session: WireSession) => session.run('BEGIN', noParameters, noReader);
+    await this.#ask('BEGIN', { ask, reader: undefined, commits: false });
+    return true;
   }
 
   /** Describes the first statement of a text. @throws as `run` */
@@ -142,7 +186,10 @@ export class ClientSession {
     this.#giveBack();
     this.#beginsExclusive = withLock;
     this.#lost = undefined;
-    this.#state = state;
+    const { failedCommit, ...rest } = state;
+    this.#failedCommit = failedCommit;
+    // Followers answer only sessions whose state is the very object `newState`.
+    this.#state = failedCommit === undefined ? state : rest;
   }
 
   /** The client has ended a transaction that was lost, so nothing can rely on it any more. Lost temporary tables stay an error. */
@@ -217,8 +264,9 @@ export class ClientSession {
       return await this.#askLeader(question, mayFollow);
     } catch (error) {
       // The next steps may count on a PRAGMA or a BEGIN without a condition.
-      const halts =
-        error instanceof OutcomeUnknown || isRefusal(error) || isRollbackByServer(error);
+      // In an aborted transaction the leader refuses them itself, and a ROLLBACK has to reach it.
+      const isRolledBack = isRollbackByServer(error) && !this.inTransaction;
+      const halts = error instanceof OutcomeUnknown || isRefusal(error) || isRolledBack;
       if (halts) this.#halted = error as Error;
       throw error;
     }
@@ -266,6 +314,10 @@ export class ClientSession {
         if (outcome === 'unknown') {
           if (this.#state.irreplaceable === 1) this.#lose(false);
           throw outcomeUnknown();
+        }
+        if (isSessionFailure(error)) {
+          if (!isPortable) this.giveUp();
+          throw error;
         }
         if (!isPortable) throw this.#lose(inTransaction);
         // The statement itself may be what SQLite fails on.
@@ -329,7 +381,10 @@ async function outcomeOf(
 ): Promise<'failed' | 'not committed' | 'unknown'> {
   if (isInDoubt(error)) return commits ? 'unknown' : 'not committed';
   const isGone =
-    isRefusal(error) || hasLostDatabase(error) || (await wasInterruptedByLoss(error, session));
+    isRefusal(error) ||
+    hasLostDatabase(error) ||
+    isSessionFailure(error) ||
+    (await wasInterruptedByLoss(error, session));
   return isGone ? 'not committed' : 'failed';
 }
 

@@ -1,8 +1,7 @@
 import { ClientError } from '../../packages/client/src/errors.ts';
+import { conflictCode } from '../base/error-table.ts';
 import { DqliteError, errorTable } from '../base/errors.ts';
 import { SessionEnded } from './wire-session.ts';
-
-const busySnapshot = 517;
 
 /** The open transaction is gone, and nothing of it was committed; or the temporary tables are gone. The leader has changed. */
 export class TransactionLost extends Error {
@@ -48,7 +47,7 @@ export function isRollbackByServer(error: unknown): boolean {
 
 /** The transaction has lost against another one (SQLITE_BUSY_SNAPSHOT). Nothing of it is committed. */
 export function isConflict(error: unknown): boolean {
-  return error instanceof DqliteError && error.wire === busySnapshot;
+  return error instanceof DqliteError && error.wire === conflictCode;
 }
 
 /** The error says that nothing has happened, and that the same request may succeed later. */
@@ -63,6 +62,11 @@ export function partlyCommitted(statements: number, cause: string): OutcomeUnkno
   return new OutcomeUnknown(
     `the script is committed up to its statement ${statements}, and no further: ${cause}`,
   );
+}
+
+/** The leader has closed the session because of a bug. The same statement would probably fail again. */
+export function isSessionFailure(error: unknown): boolean {
+  return error instanceof DqliteError && error.message === errorTable.sessionFailed.message;
 }
 
 /** SQLite has failed inside, and the session has no database any more. */

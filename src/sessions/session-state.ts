@@ -1,7 +1,11 @@
 import type { ResponseOf } from '../protocol/responses.ts';
+import type { FailedCommit } from './failed-commit.ts';
 
 /** The state of a client's SQL connection beside an open transaction: see the message `sessionState`. */
-export type SessionState = Omit<ResponseOf<'sessionState'>, 'kind'>;
+export type SessionState = Omit<ResponseOf<'sessionState'>, 'kind'> & {
+  /** The last statement was a COMMIT that failed and ended its transaction. */
+  readonly failedCommit?: FailedCommit;
+};
 
 /** The state of a new connection. */
 export const newState: SessionState = {

@@ -44,7 +44,7 @@ export class SessionEnded extends Error {}
 
 /** One session on the leader, with a database open. Runs one request at a time. */
 export class WireSession implements LinkUser {
-  /** An explicit transaction is open. */
+  /** The client has a transaction to end. The server may have aborted it already. */
   inTransaction = false;
   /** The counts and settings that the statements so far have left in the session. */
   state = newState;
@@ -53,6 +53,8 @@ export class WireSession implements LinkUser {
   #accepted = newest;
   #link: Link | undefined;
   #ended = false;
+  /** The last statement failed and ended a transaction. The server would repeat its error for a COMMIT. */
+  #hasJustFailed = false;
   /** The server sends `sessionState`, and knows SET_COUNTS. Older versions of dqlited do neither. */
   #tellsState = false;
   /** A SET_COUNTS leaves together with the next request. Its answer has not been read. */
@@ -96,6 +98,7 @@ export class WireSession implements LinkUser {
   /** `adopt` can make the session what another client expects. */
   get reusable(): boolean {
     const { inTransaction, state } = this;
+    if (this.#hasJustFailed) return false;
     if (this.#ended || inTransaction || state.irreplaceable === 1 || state.settings.length > 0)
       return false;
     return this.#tellsState || haveSameCounts(state, newState);
@@ -167,6 +170,7 @@ export class WireSession implements LinkUser {
     this.#statement = 'none';
     if (isStopped) await this.#receive('empty');
     const ran = this.#expect(response, 'ran');
+    this.#hasJustFailed = false;
     this.#noteEnd(ran);
     if (!this.#tellsState && ran.rowsAffected > 0n) {
       this.state = { ...this.state, changes: ran.rowsAffected, lastInsertRowid: ran.lastInsertId };
@@ -223,6 +227,7 @@ export class WireSession implements LinkUser {
     if (response.kind === kind) return response as ResponseOf<K>;
     if (response.kind === 'failure') throw failureOf(response.code, response.message);
     if (response.kind === 'locatedFailure') {
+      this.#hasJustFailed ||= this.inTransaction && response.inTransaction === 0;
       this.#noteEnd(response);
       throw failureOf(response.code, response.message, Number(response.position));
     }

@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
@@ -9,6 +9,11 @@ import { outOfMemory } from './connection-errors.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
+import {
+  refreshFullTextIndexes,
+  refreshSchemaAnswers,
+  releaseLeftoverSnapshot,
+} from './stale-state.ts';
 import { isRebuilt, withoutForeignKeys } from './table-rebuild.ts';
 
 const nothing = new Uint8Array(0);
@@ -36,10 +41,14 @@ export class SqliteStatement implements Statement {
   readonly analyzes: boolean;
   readonly confirms: boolean;
   readonly repeats: boolean;
+  readonly explains: boolean;
+  readonly writesTemporaryOnly: boolean;
   readonly table: string | undefined;
   readonly #connection: CoreConnection;
   /** See `ConnectionUses.drops`. */
   readonly #drops: string | undefined;
+  readonly #showsSchema: boolean;
+  readonly #checksIntegrity: boolean;
   /** 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
@@ -62,8 +71,13 @@ export class SqliteStatement implements Statement {
     this.analyzes = connection.uses.analyzes;
     this.confirms = connection.uses.confirms;
     this.table = connection.uses.table;
-    const { attaches, drops, introspects } = connection.uses;
-    const { explains } = this;
+    const { attaches, checksIntegrity, drops, introspects, showsSchema } = connection.uses;
+    const explains = api.sqlite3_stmt_isexplain(pointer) !== 0;
+    this.explains = explains;
+    this.writesTemporaryOnly = connection.uses.writesTemporary && !connection.uses.writesMain;
+    // The server's own SQL runs inside a client's statement, whose schema must stay as it is.
+    this.#showsSchema = (explains && !connection.uses.paused) || (showsSchema && this.readOnly);
+    this.#checksIntegrity = checksIntegrity && this.readOnly;
     const showsConnection = (isPragma || introspects) && this.readOnly && this.columnCount > 0;
     this.repeats = !(attaches || explains || showsConnection);
     this.#drops = explains ? undefined : drops;
@@ -84,10 +98,6 @@ export class SqliteStatement implements Statement {
 
   get columnCount(): number {
     return this.#api().sqlite3_column_count(this.#live());
-  }
-
-  get explains(): boolean {
-    return this.#api().sqlite3_stmt_isexplain(this.#live()) !== 0;
   }
 
   parameterName(index: number): string | undefined {
@@ -128,6 +138,7 @@ export class SqliteStatement implements Statement {
   }
 
   step(): boolean {
+    if (this.#showsSchema || this.#checksIntegrity) this.#refreshCaches();
     this.#willStep();
     const connection = this.#connection;
     const table = this.#drops;
@@ -135,6 +146,12 @@ export class SqliteStatement implements Statement {
     const more = withoutForeignKeys(connection, () => this.#step());
     connection.rebuiltTables.push(textOfName(table));
     return more;
+  }
+
+  #refreshCaches(): void {
+    if (this.#api().sqlite3_stmt_busy(this.#live()) !== 0) return;
+    if (this.#showsSchema) refreshSchemaAnswers(this.#connection);
+    if (this.#checksIntegrity) refreshFullTextIndexes(this.#connection);
   }
 
   #step(): boolean {
@@ -226,7 +243,7 @@ export class SqliteStatement implements Statement {
   }
 
   #live(): number {
-    assert(this.#pointer !== 0, 'a finalized statement is not used');
+    assertSession(this.#pointer !== 0, 'a finalized statement is not used');
     return this.#pointer;
   }
 
@@ -249,7 +266,9 @@ export class SqliteStatement implements Statement {
     if (hasEnded && hasInterrupted && !hasCommitted) throw DqliteError.of('interrupted');
     if (code === resultCode.row) return true;
     if (code === resultCode.done) return false;
-    throw this.#connection.failure();
+    const failure = this.#connection.failure();
+    releaseLeftoverSnapshot(this.#connection);
+    throw failure;
   }
 
   #bound(code: number): void {

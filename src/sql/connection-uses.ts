@@ -1,4 +1,4 @@
-import { storedPragmas } from '../base/sql-pragmas.ts';
+import { integrityPragmas, schemaPragmas, storedPragmas } from '../base/sql-pragmas.ts';
 import { latin1At } from '../vfs/files/linear-memory.ts';
 import {
   ConnectionSettings,
@@ -88,6 +88,13 @@ export class ConnectionUses {
   confirms = false;
   /** The present statement reads a virtual table that shows the connection. */
   introspects = false;
+  /** The present statement uses one of `schemaPragmas`, as a statement or as a table. */
+  showsSchema = false;
+  /** The same for `integrityPragmas`. */
+  checksIntegrity = false;
+  /** The databases to which the present statement writes rows, those of the schema included. */
+  writesMain = false;
+  writesTemporary = false;
   /** The present statement is ATTACH or DETACH. */
   attaches = false;
   /** The table of the main database that the present statement drops, one character for each byte. */
@@ -119,6 +126,10 @@ export class ConnectionUses {
     this.analyzes = false;
     this.confirms = false;
     this.introspects = false;
+    this.showsSchema = false;
+    this.checksIntegrity = false;
+    this.writesMain = false;
+    this.writesTemporary = false;
     this.attaches = false;
     this.drops = undefined;
     this.table = undefined;
@@ -132,8 +143,10 @@ export class ConnectionUses {
     switch (code) {
       case action.read:
         this.table ??= latin1At(memory.bytes, first);
-        this.introspects ||= isOwnTable(memory, first);
-        this.bound ||= this.introspects;
+        if (!isOwnTable(memory, first)) break;
+        this.introspects = true;
+        this.bound = true;
+        this.#noteCachedAnswer(textAt(memory, first).replace(pragmaTables, ''));
         break;
       case action.function:
         this.#noteFunction(textAt(memory, second));
@@ -143,8 +156,12 @@ export class ConnectionUses {
       case action.delete:
       case action.createVirtualTable:
         this.table ??= latin1At(memory.bytes, first);
+        if (!isTemporary(memory, database)) this.writesMain = true;
         // VACUUM attaches a database while it runs, and fills it.
-        if (!this.#isRunning && isTemporary(memory, database)) this.#customize();
+        else if (!this.#isRunning) {
+          this.writesTemporary = true;
+          this.#customize();
+        }
         break;
       case action.pragma:
         this.#notePragma(
@@ -183,6 +200,11 @@ export class ConnectionUses {
     this.changed = true;
   }
 
+  #noteCachedAnswer(pragma: string): void {
+    this.showsSchema ||= schemaPragmas.has(pragma);
+    this.checksIntegrity ||= integrityPragmas.has(pragma);
+  }
+
   #noteFunction(name: string): void {
     this.bound ||= ownFunctions.has(name);
     this.hasLongSteps ||= longFunctions.has(name) || name.startsWith('json');
@@ -192,6 +214,7 @@ export class ConnectionUses {
 
   #notePragma(name: string, argument: string | undefined, isOfTemporary: boolean): void {
     this.pragmaCount++;
+    this.#noteCachedAnswer(name);
     this.analyzes ||= name === 'optimize';
     this.confirms = argument !== undefined && confirmingPragmas.has(name);
     if (argument === undefined) return;

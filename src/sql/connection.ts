@@ -1,3 +1,4 @@
+import { assertSession } from '../base/assert.ts';
 import { DqliteError } from '../base/errors.ts';
 import { endOfBeginConcurrent, firstKeyword, leadingTokens } from '../base/sql-kinds.ts';
 import { textOfName } from '../protocol/kinds.ts';
@@ -15,7 +16,15 @@ import type { Settings } from './connection-settings.ts';
 import { applySettings, readState, writeState } from './connection-state.ts';
 import { SqliteStatement } from './connection-statement.ts';
 import { ConnectionUses } from './connection-uses.ts';
-import type { ConnectionState, Counts, InSteps, Prepared, Statement, StopCheck } from './engine.ts';
+import type {
+  ConnectionState,
+  Counts,
+  InSteps,
+  Prepared,
+  SqliteTransactionState,
+  Statement,
+  StopCheck,
+} from './engine.ts';
 import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
@@ -68,6 +77,34 @@ export class SqliteConnection implements CoreConnection {
 
   get autocommit(): boolean {
     return this.core.build.api.sqlite3_get_autocommit(this.pointer) !== 0;
+  }
+
+  transactionState(of: 'main' | 'any'): SqliteTransactionState {
+    return this.core.transactionState(this.pointer, of);
+  }
+
+  checkTransaction(expected: 'none' | 'local' | 'concurrent'): void {
+    const { file } = this;
+    assertSession(
+      this.autocommit === (expected === 'none'),
+      'SQLite agrees that a transaction is open',
+    );
+    assertSession(
+      file.isConcurrent === (expected === 'concurrent'),
+      'the file agrees that it is concurrent',
+    );
+    if (expected === 'none') {
+      assertSession(
+        this.transactionState('any') === 'none' && file.idle,
+        'no snapshot outlives its transaction',
+      );
+    } else {
+      const isWriting = this.transactionState('main') === 'write';
+      assertSession(
+        isWriting === (file.transaction !== undefined),
+        'SQLite and the file agree about writing',
+      );
+    }
   }
 
   get idle(): boolean {

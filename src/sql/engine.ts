@@ -46,6 +46,8 @@ export type StorageClass = (typeof storageClass)[keyof typeof storageClass];
 /** The purpose of an SQL connection. `session`: one session owns it. `reader`: all sessions of a database share it, for plain reads. */
 export type ConnectionUse = 'session' | 'reader';
 
+export type SqliteTransactionState = 'none' | 'read' | 'write';
+
 /** What `changes()`, `total_changes()` and `last_insert_rowid()` return. */
 export interface Counts {
   readonly changes: bigint;
@@ -63,6 +65,13 @@ export interface Connection {
   readonly database: PagedDatabase;
   /** No explicit transaction is open. Some errors roll back the transaction: check this after every error. */
   readonly autocommit: boolean;
+  /** `sqlite3_txn_state`, of the main database or the highest of all databases. */
+  transactionState(of: 'main' | 'any'): SqliteTransactionState;
+  /**
+   * Checks between two statements that SQLite and the file agree with the caller about the open transaction.
+   * @throws SessionBug
+   */
+  checkTransaction(expected: 'none' | 'local' | 'concurrent'): void;
   /** No transaction is open, and no statement is between two rows. */
   readonly idle: boolean;
   /**
@@ -243,6 +252,8 @@ export interface Statement extends ParameterSink {
    * only show the connection.
    */
   readonly repeats: boolean;
+  /** The statement writes, but only to temporary or attached databases. */
+  readonly writesTemporaryOnly?: boolean;
   /** The first table that the statement names, one character for each byte. */
   readonly table?: string | undefined;
   clearBindings(): void;
@@ -264,4 +275,9 @@ export interface Statement extends ParameterSink {
   columnFloat(column: number): number;
   /** The bytes of a text or a blob. They lie in the engine's memory: copy them before the next call into the engine. */
   columnBytes(column: number): Uint8Array;
+}
+
+/** Whether running a statement can write. SQLite calls an EXPLAIN read-only only if the explained statement is. */
+export function isWrite({ explains, readOnly }: Pick<Statement, 'explains' | 'readOnly'>): boolean {
+  return !readOnly && !explains;
 }

@@ -1,4 +1,4 @@
-import { assert } from '../base/assert.ts';
+import { assertSession } from '../base/assert.ts';
 import type { PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Statement, StatementDetails, StorageClass } from './engine.ts';
 
@@ -109,6 +109,6 @@ export class RemoteStatement implements Statement {
   }
 
   #noRow(): never {
-    assert(false, 'the statement runs only on SQL threads');
+    assertSession(false, 'the statement runs only on SQL threads');
   }
 }

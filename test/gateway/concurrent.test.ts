@@ -297,6 +297,7 @@ for (const moving of ['none', 'long'] as const) {
     a.send(request.execSql('COMMIT'));
     await a.harness.advance(6000);
     t.equal(show(await a.next()), 'failure 5 database is locked');
+    t.equal(await a.query('SELECT n FROM other'), '0');
     t.match(await a.exec('COMMIT'), /no transaction is active/);
   });
 

@@ -2,7 +2,7 @@ import type { Clock } from '../../src/base/clock.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import type { Trace, TracePart } from '../../src/base/trace.ts';
 import { noPiece } from '../../src/feed/pieces.ts';
-import { Gateway } from '../../src/gateway/gateway.ts';
+import { Gateway, type GatewayDependencies } from '../../src/gateway/gateway.ts';
 import { anybody, type Identity } from '../../src/gateway/ports/access.ts';
 import type { ClusterView, Leader } from '../../src/gateway/ports/cluster-view.ts';
 import type { Grant } from '../../src/gateway/ports/grant.ts';
@@ -54,6 +54,7 @@ export interface HarnessOptions {
   /** See SharedDependencies. */
   readonly identify?: (user: string) => Identity;
   readonly identifyGrant?: (grant: Grant) => Identity;
+  readonly onSessionBug?: GatewayDependencies['onSessionBug'];
   /** The server starts as a follower. By default it leads. */
   readonly following?: boolean;
   /**
@@ -156,6 +157,7 @@ export class Harness {
       onClientMemoryFull: (heldBytes) => this.memoryFull.push(heldBytes),
       trace,
       ...(options.identifyGrant && { identifyGrant: options.identifyGrant }),
+      ...(options.onSessionBug && { onSessionBug: options.onSessionBug }),
       ...(options.identify && { identify: options.identify }),
     });
     if (options.following !== true) this.consensus.lead();

@@ -28,7 +28,7 @@ t.test('an operator ends a statement that waits for the write lock', async (t) =
   t.equal(harness.gateway.interrupt(1), 'transaction', 'the transaction of the other is idle');
   t.equal((await waiter.expect('result')).rowsAffected, 1n);
   t.match(await holder.exec(insert), 'failure 516 transaction rolled back by an operator');
-  t.match(await holder.exec(insert), 'result');
+  t.match(await holder.exec(`ROLLBACK; ${insert}`), 'result');
 });
 
 t.test('but no statement whose outcome is decided already', async (t) => {

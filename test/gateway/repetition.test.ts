@@ -96,6 +96,7 @@ t.test('a transaction fails when the client has seen something else the first ti
     const answer = await transaction();
     t.match(answer, notRepeated);
     t.match(answer, what);
+    await client.exec('ROLLBACK');
     t.equal(await client.query('SELECT count(*) FROM t'), '1', 'nothing of it is there');
     t.equal(await transaction(), '100000', 'the second attempt succeeds');
     await client.exec('COMMIT');

@@ -147,7 +147,7 @@ t.test(
     await harness.advance(1);
     t.equal(show(await other.next()), 'result 1 1');
     t.match(await idler.exec('COMMIT'), /^failure 516 transaction rolled back because it was idle/);
-    t.match(await idler.exec('COMMIT'), /failure 1 cannot commit - no transaction is active/);
+    t.match(await idler.exec('COMMIT'), /^failure 516/, 'and so does a retry');
     t.equal(await idler.query('SELECT group_concat(a) FROM t'), '3');
   },
 );

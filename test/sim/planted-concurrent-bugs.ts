@@ -8,8 +8,8 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     file: transaction,
     patches: [
       {
-        find: '      if (isUnchanged && !mayStay) record.buffer.dropChecks();\n',
-        replace: '      record.buffer.dropChecks();\n',
+        find: '      if (isUnchanged) replay.dropChecks();\n',
+        replace: '      replay.dropChecks();\n',
       },
     ],
     why: 'write skew: two transactions each change what the other has read',

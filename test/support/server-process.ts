@@ -105,6 +105,10 @@ class Child implements ServerProcess {
       // A secret may be divided between two pieces.
       lastText = lastText.slice(-100) + bytes.toString();
       refuseSecrets(lastText);
+      // A server survives a bug in one session, but no test may.
+      if (lastText.includes('closed a session after an internal error')) {
+        throw new Error(`a session has failed an assertion: ${this.#log.slice(-3000)}`);
+      }
     });
   }
 

@@ -318,7 +318,8 @@ export class Database extends Queries {
       this.#withConnection(
         deadline,
         async (loan) => {
-          if (this.#sharing.inTransaction) throw new ClientError('misuse', OPEN_BY_HAND);
+          const { inTransaction: isOpen, isAborted } = this.#sharing;
+          if (isOpen && !isAborted) throw new ClientError('misuse', OPEN_BY_HAND);
           if (write !== undefined) await outcomes?.prepare(loan.connection, deadline);
           loan.setInTransaction(true);
           try {

@@ -15,6 +15,10 @@ export class OneSession implements Sharing {
     return this.#state.inTransaction;
   }
 
+  get isAborted(): boolean {
+    return this.#state.isAborted;
+  }
+
   accept(statements: readonly Effects[], { isolated }: CallOptions): void {
     if (isolated === true) refuseLastingEffects(statements);
     this.#expect(statements);

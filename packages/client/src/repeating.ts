@@ -1,11 +1,10 @@
+import { conflictCode } from '../../../src/base/error-table.ts';
 import { type Limit, pause } from './deadline.ts';
 import type { Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
 
 /** The pause between two attempts. */
 const RETRY_PAUSE_MS = 50;
-
-const SQLITE_BUSY_SNAPSHOT = 517;
 
 /** Whether the server does not lead any more. */
 export function isLeaderGone(error: unknown): boolean {
@@ -22,7 +21,7 @@ export function isRepeatable(error: unknown): boolean {
 
 /** Whether a transaction has lost against another one. Nothing of it is committed. */
 export function isConflict(error: unknown): error is ClientError {
-  return error instanceof ClientError && error.wire === SQLITE_BUSY_SNAPSHOT;
+  return error instanceof ClientError && error.wire === conflictCode;
 }
 
 /**

@@ -11,6 +11,7 @@ import type { Loan, Sharing } from './sharing.ts';
 export class SeparateCalls implements Sharing {
   readonly areAllAlike = true;
   readonly inTransaction = false;
+  readonly isAborted = false;
   readonly #lastWrite = new LastWrite();
 
   accept(statements: readonly Effects[]): void {

@@ -1,12 +1,16 @@
+import { conflictCode, errorTable } from '../../../src/base/error-table.ts';
+import {
+  commits,
+  repeatsFailedCommit,
+  type Savepoints,
+  savepointsAfter,
+} from '../../../src/base/savepoints.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Limit } from './deadline.ts';
 import type { Counter, Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
-import { isConflict, isLeaderGone, notExecuted, partlyExecuted } from './repeating.ts';
-import { isStillOpen, rollBack } from './transaction-probe.ts';
-
-/** The open savepoints, the oldest first. A transaction that BEGIN has begun is the first one, and has no name. */
-type Savepoints = readonly (string | undefined)[];
+import { isLeaderGone, notExecuted, partlyExecuted } from './repeating.ts';
+import { fateOf, isAbort, rollBack } from './transaction-probe.ts';
 
 /**
  * Follows a session that outlives its connections: that of `dqlited sql`, or of a client with one connection. A new connection
@@ -17,8 +21,13 @@ export class SessionState {
   #connection: DatabaseConnection | undefined;
   #savepoints: Savepoints = [];
   #hasWritten = false;
-  /** The open transaction has ended with its connection. Its later statements must not be committed one by one. */
-  #isTransactionLost = false;
+  /**
+   * Why the transaction is gone although the caller has not ended it. Its later statements get this
+   * error, so that they are not committed one by one.
+   */
+  #aborted: unknown;
+  /** The error of the last statement, if that was a COMMIT which ended the transaction. A retry gets it again. */
+  #failedCommit: unknown;
   /** The statements that set the settings, by name, in the order in which they ran. */
   readonly #settings = new Map<string, string>();
   /** The connection has something that no other can get. */
@@ -29,6 +38,11 @@ export class SessionState {
 
   get inTransaction(): boolean {
     return this.#savepoints.length > 0;
+  }
+
+  /** The caller has not ended its transaction, but nothing is left of it. */
+  get isAborted(): boolean {
+    return this.#aborted !== undefined;
   }
 
   /** A transaction is open, and has a statement that may have written. */
@@ -56,7 +70,7 @@ export class SessionState {
       throw notExecuted(error);
     }
     this.#connection = connection;
-    this.#isTransactionLost = this.inTransaction;
+    if (this.inTransaction) this.#aborted ??= lostTransaction();
     for (const counter of this.#setCounters) this.#lostCounters.add(counter);
     if (!this.#isIrreplaceable) return;
     this.#isIrreplaceable = false;
@@ -65,7 +79,9 @@ export class SessionState {
 
   /** Call this before statements are sent. @throws ClientError when they would not do what they would have done on the old connection */
   async admit(statements: readonly Effects[], limit: Limit): Promise<void> {
-    if (this.#isTransactionLost) await this.#endLostTransaction(statements[0], limit);
+    if (this.isAborted || this.#failedCommit !== undefined) {
+      await this.#admitAfterFailure(statements[0], limit);
+    }
     if (this.#lostCounters.size === 0) return;
     let hasChanged = false;
     let hasInserted = false;
@@ -83,6 +99,7 @@ export class SessionState {
 
   /** Call this with the statements that have succeeded. */
   ran(statements: readonly Effects[]): void {
+    this.#failedCommit = undefined;
     for (const statement of statements) {
       const { changesRows, control, inserts, setting, temporary } = statement;
       // SQLite ignores foreign_keys in a transaction.
@@ -97,7 +114,8 @@ export class SessionState {
         this.#lostCounters.delete('CHANGES');
       }
       this.#hasWritten ||= !statement.onlyReads && control === undefined && setting === undefined;
-      this.#savepoints = savepointsAfter(this.#savepoints, statement);
+      if (control?.action === 'begin') this.#aborted = undefined;
+      this.#savepoints = savepointsAfter(this.#savepoints, control);
       if (!this.inTransaction && setting === undefined) this.#transactionEnded();
     }
   }
@@ -123,46 +141,68 @@ export class SessionState {
       if (this.inTransaction) return this.#lostIn(statements, told);
       return statements.every(endsWithConnection) ? notExecuted(told) : told;
     }
-    // A transaction that has lost refuses its later statements until it is ended. The probe below would end it, and they would commit alone.
-    const ends = statements.some(({ control }) => control?.action === 'commit');
-    if (this.inTransaction && isConflict(error) && !ends) return told;
     if (!this.inTransaction) {
       if (statements.length > 1 && statements.some((one) => one.control))
         await rollBack(connection);
-    } else if (!(await isStillOpen(connection).catch(() => true))) this.#transactionEnded();
+      return told;
+    }
+    const fate = await fateOf(connection).catch(() => 'open');
+    if (fate === 'open') return told;
+    const hasCommit = statements.some(({ control }) => commits(this.#savepoints, control));
+    // Servers before 0.3.0 report an abort only once, so their probe finds nothing.
+    if (fate === 'aborted' || (isAbort(error) && !hasCommit)) this.#aborted = abortedBy(error);
+    else {
+      this.#transactionEnded();
+      if (hasCommit && (statements.length === 1 || isAbort(error))) this.#failedCommit = told;
+    }
     return told;
   }
 
   /** The error for statements of a transaction that have lost their connection. */
   #lostIn(statements: readonly Effects[], error: unknown): unknown {
     let savepoints = this.#savepoints;
-    const ends = statements.some((statement) => {
-      savepoints = savepointsAfter(savepoints, statement);
+    const ends = statements.some(({ control }) => {
+      savepoints = savepointsAfter(savepoints, control);
       return savepoints.length === 0;
     });
     if (ends) this.#transactionEnded();
     const isRollback = statements.length === 1 && statements[0]?.control?.action === 'rollback';
     const mayBeCommitted =
       ends && !isRollback && !(error instanceof ClientError && error.code === 'notLeader');
-    return mayBeCommitted ? error : lostTransaction(error);
+    const told = mayBeCommitted ? error : lostTransaction(error);
+    if (ends && !isRollback) this.#failedCommit = told;
+    return told;
   }
 
-  /** Only ROLLBACK and BEGIN succeed, and they end this state. So does a COMMIT, which fails. */
-  async #endLostTransaction(first: Effects | undefined, limit: Limit): Promise<void> {
-    const action = first?.control?.action;
-    const ends = first !== undefined && savepointsAfter(this.#savepoints, first).length === 0;
-    if (ends || action === 'begin') this.#transactionEnded();
-    if (action === 'rollback') {
-      await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
-        throw lostTransaction(error);
-      });
-    } else if (action !== 'begin') throw lostTransaction();
+  /**
+   * Applies the server's rules for an aborted transaction and a failed COMMIT. The server cannot,
+   * because the connection may be another one, and the probe has ended the transaction there.
+   */
+  async #admitAfterFailure(first: Effects | undefined, limit: Limit): Promise<void> {
+    const control = first?.control;
+    const aborted = this.#aborted;
+    if (aborted === undefined) {
+      if (repeatsFailedCommit(control)) throw this.#failedCommit;
+    } else if (control?.action !== 'begin' && control?.action !== 'rollback') {
+      if (commits(this.#savepoints, control)) {
+        this.#transactionEnded();
+        this.#failedCommit = aborted;
+      }
+      throw aborted;
+    }
+    this.#transactionEnded();
+    this.#failedCommit = undefined;
+    if (control?.action !== 'rollback') return;
+    // The ROLLBACK succeeds only if there is a transaction.
+    await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
+      throw lostTransaction(error);
+    });
   }
 
   #transactionEnded(): void {
     this.#savepoints = [];
     this.#hasWritten = false;
-    this.#isTransactionLost = false;
+    this.#aborted = undefined;
     this.#settings.delete('defer_foreign_keys');
   }
 
@@ -184,13 +224,13 @@ function endsWithConnection({ control, setting }: Effects): boolean {
   return setting !== undefined || control?.action === 'begin' || control?.action === 'savepoint';
 }
 
-function savepointsAfter(open: Savepoints, { control }: Effects): Savepoints {
-  if (control === undefined) return open;
-  if (!('name' in control)) return control.action === 'begin' ? [undefined] : [];
-  if (control.action === 'savepoint') return [...open, control.name];
-  const at = open.lastIndexOf(control.name);
-  if (at < 0) return open;
-  return open.slice(0, control.action === 'release' ? at : at + 1);
+/** The error for the later statements of a transaction that has failed with `cause`. */
+function abortedBy(cause: unknown): unknown {
+  const aborted = errorTable.transactionAborted;
+  const wire = cause instanceof ClientError ? cause.wire : undefined;
+  if (wire === conflictCode || wire === aborted.wire) return cause;
+  const message = `${aborted.message}: ${(cause as Error).message}`;
+  return new ClientError('refused', message, { wire: aborted.wire, cause });
 }
 
 function lostTransaction(cause?: unknown): ClientError {

@@ -12,6 +12,8 @@ export interface Sharing {
   readonly areAllAlike: boolean;
   /** A call has begun a transaction for the calls behind it. */
   readonly inTransaction: boolean;
+  /** That transaction is gone. Calls fail until one ends it or begins another. */
+  readonly isAborted: boolean;
   /** A call has got a connection. */
   borrow(connection: DatabaseConnection, deadline: Deadline | undefined): Loan | Promise<Loan>;
 }

@@ -6,7 +6,7 @@ import { refuseInTransaction } from './lasting-effects.ts';
 import { type Call, Queries } from './queries.ts';
 import { notExecuted } from './repeating.ts';
 import type { Loan } from './sharing.ts';
-import { isStillOpen } from './transaction-probe.ts';
+import { fateOf } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
 
 /** Runs statements in one transaction, until the function that got the transaction ends. */
@@ -126,7 +126,7 @@ export class Transaction extends Queries {
     const lost = this.lostServerIn(failure);
     let gone: unknown = lost;
     try {
-      if (lost === undefined && (await isStillOpen(this.#loan.connection))) return;
+      if (lost === undefined && (await fateOf(this.#loan.connection)) === 'open') return;
       gone ??= rolledBackBy(failure);
     } catch (error) {
       gone = notExecuted(error);

@@ -1,3 +1,4 @@
+import { isWrite } from '../../sql/engine.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import { mayBePlainRead } from '../reads/read-connection.ts';
 import type { Steps } from '../waiting/task.ts';
@@ -8,27 +9,27 @@ import type { ExecutionContext } from './context.ts';
 
 /** Admits a statement that may run at once, as nearly all do. When false, call `admit`. */
 export function tryAdmit(context: ExecutionContext, call: Call): boolean {
-  const { conditions, connection, tally, writeAccess } = context;
+  const { conditions, connection, tally, transaction, writeAccess } = context;
   if ('text' in call) return conditions.proven || !mayBePlainRead(call.text);
-  if (call.statement.readOnly)
+  if (!isWrite(call.statement))
     return !connection.writing && conditions.committed && conditions.proven;
   tally.writes = true;
-  if (connection.concurrent === undefined) return writeAccess.tryTake();
+  if (transaction.state.kind !== 'concurrent') return writeAccess.tryTake();
   connection.checkWrites();
   return true;
 }
 
 /** Waits until the statement may run. @throws DqliteError `busy`, `notLeader`, `leadershipLost`, `diskFull`, `tooManyDatabases` */
 export function* admit(context: ExecutionContext, call: Call): Steps {
-  const { conditions, connection, writeAccess } = context;
+  const { conditions, connection, transaction, writeAccess } = context;
   // Before a read connection is taken: other sessions need it while this one waits.
   if ('text' in call) return yield* conditions.untilProven();
   const { statement } = call;
-  if (!statement.readOnly) return yield* writeAccess.take();
+  if (isWrite(statement)) return yield* writeAccess.take();
   const endsWrites = connection.writing && statement.columnCount === 0;
   if (endsWrites) yield* writeAccess.untilHandedOver();
   // A read sees what earlier statements of the same request wrote.
-  if (connection.autocommit && !conditions.committed) yield* conditions.untilCommitted();
+  if (!transaction.isOpen && !conditions.committed) yield* conditions.untilCommitted();
   if (!conditions.proven) yield* conditions.untilProven();
 }
 

@@ -1,6 +1,6 @@
 import type { ParameterCursor, ParameterSink, Parameters } from '../../protocol/parameters.ts';
 import type { SeenRows } from '../../protocol/row-digest.ts';
-import type { Statement } from '../../sql/engine.ts';
+import { isWrite, type Statement } from '../../sql/engine.ts';
 import type { BoundText, Preconditions } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 
@@ -66,7 +66,7 @@ export type Attempt =
 /** Whether the rows leave while they are made. Those of a write wait in memory until the write is committed. */
 export function streams(call: Call): boolean {
   if ('text' in call) return true;
-  return call.wantsRows && call.statement.readOnly && call.statement.columnCount > 0;
+  return call.wantsRows && !isWrite(call.statement) && call.statement.columnCount > 0;
 }
 
 const nowhere: ParameterSink = {

@@ -1,115 +1,121 @@
-import { assert } from '../../base/assert.ts';
+import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { leadingTokens, mainKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
+import { leadingTokens, mainKeyword } from '../../base/sql-kinds.ts';
 import { ChosenRowids } from '../../sql/chosen-rowids.ts';
 import { outlastsTransaction, type Settings } from '../../sql/connection-settings.ts';
-import type { Statement } from '../../sql/engine.ts';
+import { isWrite, type Statement } from '../../sql/engine.ts';
 import type { RepeatedText } from '../../sql/thread/messages.ts';
 import { repeatStatement } from '../../sql/thread/repetition.ts';
+import type { Concurrent } from '../../vfs/files/main-file.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot } from '../writes/write-access.ts';
 import type { OwnCall, Stopped } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
-import type { MainThread } from './main-thread.ts';
 import { readOnThread } from './thread-call.ts';
+import type { Control } from './transaction.ts';
 
 /**
- * What has to happen for a statement. `begin`: it begins a concurrent transaction. `lock`: the transaction takes the write lock first.
- * `commit`: the same, and the transaction ends whatever happens. `done`: nothing is left to do. `run`: it runs as it is.
+ * What has to happen for a statement.
+ * - `begin`: it begins a concurrent transaction.
+ * - `lock`: the transaction takes the write lock first.
+ * - `commit`: the same, and the transaction ends whatever happens.
+ * - `run`: it runs as it is.
  */
-export type Plan = 'begin' | 'lock' | 'commit' | 'done' | 'run';
+export type Plan = 'begin' | 'lock' | 'commit' | 'run';
 
 /**
- * How a transaction has come to the head. `moved`: it has kept its pages. `repeated`: it has run again with the same answers.
- * `needsThread`: it is rolled back, and an SQL thread has to repeat it.
+ * How a transaction has come to the head. `moved`: it has kept its pages. `repeated`: it has run
+ * again with the same answers. `needsThread`: an SQL thread has to replay it.
  */
 export type Arrival = 'moved' | 'repeated' | 'needsThread';
 
 const changesRows: ReadonlySet<string> = new Set(['INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
 /**
- * The concurrent transactions of one session. Such a transaction works on the version that was committed at its first statement, without
- * the write lock. When it takes the lock, it becomes an ordinary transaction on the head, in which the client would have seen exactly the
- * same: so it is serializable at its commit.
+ * Plans and validates the concurrent transactions of one session. Such a transaction works on the
+ * version that was committed at its first statement, without the write lock. When it takes the
+ * lock, it becomes an ordinary transaction on the head, in which the client would have seen exactly
+ * the same: so it is serializable at its commit.
  */
 export class ConcurrentTransaction {
-  /** The transaction has lost a conflict, and the client has not ended it yet. Its next statements must not run on their own. */
-  isLost = false;
   readonly #context: ExecutionContext;
-  readonly #here: MainThread;
   readonly #rowids: ChosenRowids;
   #plainBegin: Statement | undefined;
-  /** The record had no capacity for all reads, so only unchanged pages can prove the transaction. */
-  #hasForgotten = false;
 
-  constructor(context: ExecutionContext, here: MainThread) {
+  constructor(context: ExecutionContext) {
     this.#context = context;
-    this.#here = here;
     this.#rowids = new ChosenRowids(context.connection);
   }
 
-  /** A long read can run by itself on an SQL thread: the thread needs nothing of the transaction but its version. */
-  get readsAlone(): boolean {
-    const { connection, record } = this.#context;
-    return (
-      !record.buffer.hasWritten &&
-      !connection.hasTemporary &&
-      connection.concurrent?.changedPages === undefined
-    );
+  /** The statement that SQLite runs for every BEGIN of a concurrent transaction. */
+  get plainBegin(): Statement {
+    this.#plainBegin ??= this.#context.connection.prepare(Buffer.from('BEGIN')).statement;
+    assertSession(this.#plainBegin !== undefined, 'BEGIN is a statement');
+    return this.#plainBegin;
   }
 
-  /** @throws DqliteError "database is locked" in a transaction that has lost */
-  planFor({ cursor, statement }: OwnCall): Plan {
-    const { connection, limits, record } = this.#context;
-    const { concurrent } = connection;
-    const action = statement.controls ? transactionControlOf(statement.sql)?.action : undefined;
-    if (this.isLost) {
-      this.isLost = action !== 'begin' && action !== 'commit' && action !== 'rollback';
-      if (action === 'rollback') return 'done';
-      if (action !== 'begin') throw lockedSnapshot();
-    }
-    if (concurrent === undefined) {
-      return action === 'begin' && connection.autocommit && this.#isAsked(statement)
+  /** The version that the transaction reads. */
+  get snapshot(): Version {
+    return this.#file.version();
+  }
+
+  /** A long read can run by itself on an SQL thread, because the transaction has changed nothing. */
+  get readsAlone(): boolean {
+    const { connection, transaction } = this.#context;
+    return !transaction.replay.hasWritten && connection.transactionState('any') !== 'write';
+  }
+
+  /**
+   * Whether the transaction should take its snapshot to an SQL thread, as an ordinary one would,
+   * when a read makes it move. It has not written to the database, so it must neither wait for the
+   * lock nor conflict. If it can have the lock for free, that is better: a later write cannot fail.
+   */
+  get prefersSnapshot(): boolean {
+    if (this.#file.changedPages !== undefined) return false;
+    return !(this.#isUnchanged() && this.#context.writeAccess.isFree);
+  }
+
+  /** The transaction will stay on its snapshot, which this returns. */
+  giveUpValidation(): Version {
+    this.#context.transaction.replay.dropChecks();
+    return this.snapshot;
+  }
+
+  planFor({ cursor, statement }: OwnCall, control: Control): Plan {
+    const { limits, sqlThreads, transaction } = this.#context;
+    const { replay, state } = transaction;
+    const action = control?.action;
+    if (state.kind !== 'concurrent') {
+      return state.kind === 'none' && action === 'begin' && this.#isAsked(statement)
         ? 'begin'
         : 'run';
     }
-    const { changedPages } = concurrent;
-    if (changedPages === undefined && record.buffer.isFull) {
-      this.#hasForgotten = true;
-      record.buffer.dropChecks();
-    }
-    if (action === 'rollback') {
-      // At once: with a full record the statement would move, and so take the lock.
-      this.#here.rollBack(false);
-      return 'done';
-    }
+    const { changedPages } = this.#file;
+    if (action === 'rollback') return 'run';
     if (action === 'commit') return changedPages === undefined ? 'run' : 'commit';
-    if (record.buffer.isFull || (changedPages ?? 0) > limits.maxConcurrentPages) return 'lock';
-    if (statement.readOnly && !statement.analyzes) return 'run';
+    if (changedPages === undefined && replay.isFull) {
+      transaction.limitValidation('none');
+      replay.dropChecks();
+    }
+    const isRead = !isWrite(statement) && !statement.analyzes;
+    // With a full record the read moves to a thread, and `prefersSnapshot` decides there.
+    if (isRead && changedPages === undefined && sqlThreads !== undefined) return 'run';
+    if (replay.isFull || (changedPages ?? 0) > limits.maxConcurrentPages) return 'lock';
+    if (isRead || statement.writesTemporaryOnly === true) return 'run';
     if (!changesRows.has(mainKeyword(statement.sql))) return 'lock';
     // All transactions on one version would get the same id, and all but one would lose.
     return this.#rowids.isChosenBy(statement, cursor.rest.types) ? 'lock' : 'run';
   }
 
-  /** The next transaction is concurrent. Returns the statement that begins it. */
-  begin(): Statement {
-    const { connection } = this.#context;
-    this.#plainBegin ??= connection.prepare(Buffer.from('BEGIN')).statement;
-    assert(this.#plainBegin !== undefined, 'BEGIN is a statement');
-    this.#hasForgotten = false;
-    connection.beginConcurrent();
-    return this.#plainBegin;
-  }
-
   /** Sends the rows of a long read from an SQL thread. The transaction stays on the main thread. */
-  *readOnThread(statement: Statement, stopped: Stopped, version: Version): Steps {
-    const { record } = this.#context;
-    record.buffer.hasLongRead = true;
+  *readOnThread(statement: Statement, stopped: Stopped): Steps {
+    const { record, transaction } = this.#context;
+    transaction.limitValidation('replayOnThread');
     try {
-      const isWhole = yield* readOnThread(this.#context, stopped, version, (bytes, rowCount) =>
-        record.addRows(bytes, rowCount, false),
+      const isWhole = yield* readOnThread(this.#context, stopped, this.snapshot, (bytes, count) =>
+        record.addRows(bytes, count, false),
       );
       if (isWhole) record.addRows(new Uint8Array(0), 0, true);
       record.ran(statement, stopped.text, true);
@@ -122,53 +128,52 @@ export class ConcurrentTransaction {
 
   /**
    * Takes the write lock, and brings the transaction to the head.
-   * @param mayStay false: the main thread has given up the present statement, so the main thread need not repeat anything
+   * @param mayStay false: the main thread has given up the present statement, so it need not replay anything
    * @throws DqliteError "database is locked" after a conflict, and those of `WriteAccess.take`
    */
   *takeLock(mayStay: boolean): Steps<Arrival> {
-    const { conditions, connection, database, record, sqlThreads, tally, writeAccess } =
+    const { conditions, connection, database, sqlThreads, tally, transaction, writeAccess } =
       this.#context;
     tally.writes = true;
     try {
       yield* writeAccess.take();
     } catch (error) {
       // The statement has begun: SQLite has rolled back a write with its transaction, and a read may have sent rows that nobody has noted.
-      if (sessionSurvives(this.#context, error) && !mayStay) this.#giveUp();
+      if (sessionSurvives(this.#context, error) && !mayStay) transaction.abort(error);
       throw error;
     }
-    writeAccess.keepToEnd();
+    const { replay, state } = transaction;
+    assertSession(state.kind === 'concurrent', 'a concurrent transaction is open');
     // Also a conflict shows something of the head. The client's next attempt should see that version.
     conditions.dependOn(database.headVersion);
     const isUnchanged = this.#isUnchanged();
-    if (!isUnchanged && this.#hasForgotten) throw this.lose(undefined);
-    let arrival: Arrival = 'moved';
+    if (!isUnchanged && state.validation === 'none') throw this.conflict(undefined);
     // An idle connection has chosen no version that could keep what SQL threads have read for the transaction.
-    if (isUnchanged && !connection.autocommit && !connection.idle) connection.continueOnHead();
-    else {
-      if (isUnchanged && !mayStay) record.buffer.dropChecks();
-      this.#here.rollBack(true);
-      connection.endConcurrent();
-      arrival = mayStay ? this.#repeat() : 'needsThread';
+    const keepsWork = isUnchanged && !connection.autocommit && !connection.idle;
+    transaction.serialize(keepsWork);
+    let arrival: Arrival = 'moved';
+    if (!keepsWork) {
+      if (isUnchanged) replay.dropChecks();
+      const isShort = mayStay && (isUnchanged || state.validation === 'replay');
+      arrival = isShort ? this.#repeat() : 'needsThread';
     }
-    if (sqlThreads === undefined) record.buffer.clear();
-    else if (arrival !== 'needsThread') record.buffer.dropChecks();
+    if (sqlThreads === undefined) replay.clear();
+    else if (arrival !== 'needsThread') replay.dropChecks();
     return arrival;
   }
 
-  /** The transaction has lost a conflict. Returns the error for the client. @param table of the statement whose answer has changed */
-  lose(table: string | undefined): DqliteError {
-    this.#giveUp();
-    this.#context.record.movesEarly = false;
+  /** Aborts the transaction, and returns the error for the client. @param table of the statement whose answer has changed */
+  conflict(table: string | undefined): DqliteError {
+    const error = lockedSnapshot();
+    this.#context.transaction.abort(error);
     this.#context.onConflict(table ?? '');
-    return lockedSnapshot();
+    return error;
   }
 
-  #giveUp(): void {
-    const { record, writeAccess } = this.#context;
-    this.#here.rollBack(false);
-    record.end();
-    writeAccess.settle();
-    this.isLost = true;
+  get #file(): Concurrent {
+    const { concurrent } = this.#context.connection;
+    assertSession(concurrent !== undefined, 'a concurrent transaction is open');
+    return concurrent;
   }
 
   #isAsked({ sql }: Statement): boolean {
@@ -179,21 +184,21 @@ export class ConcurrentTransaction {
   /** No page that the transaction has read or written is another one in the head. */
   #isUnchanged(): boolean {
     const { connection, database } = this.#context;
-    const { concurrent, touched } = connection;
-    assert(concurrent !== undefined && touched !== undefined, 'a concurrent transaction is open');
-    return touched.firstChangedIn(database.store, database.head, concurrent.version().number) === 0;
+    const { touched } = connection;
+    assertSession(touched !== undefined, 'a concurrent transaction notes its pages');
+    return touched.firstChangedIn(database.store, database.head, this.snapshot.number) === 0;
   }
 
   /** Runs all statements again on the head, as long as that is short. */
   #repeat(): Arrival {
-    const { connection, format, record, repeated, running, sqlThreads } = this.#context;
-    const { hasLongRead, texts } = record.buffer;
+    const { connection, format, repeated, running, sqlThreads, transaction } = this.#context;
+    const { texts } = transaction.replay;
     const canMove = sqlThreads !== undefined;
     // This connection cannot return to the settings that the first statements had. That of a thread is new.
-    const hasOtherSettings =
-      lasting(texts[0]?.preconditions.settings) !== lasting(connection.settings);
-    if (canMove && (hasLongRead || hasOtherSettings)) return 'needsThread';
-    if (hasOtherSettings) throw this.lose(undefined);
+    if (lasting(texts[0]?.preconditions.settings) !== lasting(connection.settings)) {
+      if (canMove) return 'needsThread';
+      throw this.conflict(undefined);
+    }
     const counts = connection.counts();
     let present: RepeatedText | undefined;
     let failure: DqliteError | undefined;
@@ -219,10 +224,10 @@ export class ConcurrentTransaction {
       connection.setCounts(counts);
     }
     if (failure === undefined) return 'repeated';
-    if (failure.code === 'notRepeated') throw this.lose(present?.table);
+    if (failure.code === 'notRepeated') throw this.conflict(present?.table);
     // A thread has more time, waits for the disk, and has other limits.
     if (canMove) return 'needsThread';
-    this.#giveUp();
+    transaction.abort(failure);
     throw failure;
   }
 }

@@ -13,6 +13,7 @@ import type { RunningTime } from '../statements/running-time.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import type { Commits } from '../writes/commits.ts';
 import type { WriteAccess } from '../writes/write-access.ts';
+import type { Transaction } from './transaction.ts';
 import type { TransactionRecord } from './transaction-record.ts';
 
 /** The client whose statements an executor runs: the way to wait for something, and to send rows. */
@@ -55,11 +56,12 @@ export interface ExecutionContext {
   readonly writeAccess: WriteAccess;
   readonly commits: Commits;
   readonly running: RunningTime;
+  readonly transaction: Transaction;
   readonly record: TransactionRecord;
   /** The compiled statements with which concurrent transactions run again. */
   readonly repeated: KeptStatements;
   readonly tally: Tally;
-  /** This server has lost the leadership in which the session opened the database. */
+  /** The session is losing its database: with the leadership, with the engine, or because it ends. */
   readonly isLost: () => boolean;
   /** The database has the setting that makes BEGIN and BEGIN IMMEDIATE concurrent. */
   readonly convertsBegin: () => boolean;
@@ -74,5 +76,5 @@ export function sessionSurvives(
   { isLost }: ExecutionContext,
   error: unknown,
 ): error is DqliteError {
-  return error instanceof DqliteError && !isLost() && error.code !== 'engineRestarted';
+  return error instanceof DqliteError && !isLost();
 }

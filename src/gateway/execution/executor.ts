@@ -1,18 +1,17 @@
+import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { onlyReads, pragmaOf } from '../../base/sql-kinds.ts';
+import { onlyReads, pragmaOf, transactionControlOf } from '../../base/sql-kinds.ts';
 import { isBlankFrom } from '../../base/sql-statements.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { noParameters, ParameterCursor } from '../../protocol/parameters.ts';
-import type { Engine, Prepared, Statement } from '../../sql/engine.ts';
+import { type Engine, isWrite, type Prepared, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
 import { isFailedConstraint } from '../../sql/sqlite-failures.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
 import type { Done } from '../../sql/thread/messages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
-import type { Version } from '../../vfs/versions/version.ts';
 import type { ReadConnections } from '../reads/read-connections.ts';
 import type { Steps } from '../waiting/task.ts';
-import { lockedSnapshot } from '../writes/write-access.ts';
 import { admit, admitElsewhere, tryAdmit } from './admission.ts';
 import type { Answer, Attempt, Call, OwnCall, Stopped, TooLongAttempt } from './attempt.ts';
 import { sent, streams, textOf, withoutRows } from './attempt.ts';
@@ -27,6 +26,7 @@ import { PageFaults } from './page-faults.ts';
 import type { PausedRead } from './streamed-reads.ts';
 import { StreamedReads } from './streamed-reads.ts';
 import { inspectOnThread, readOnThread } from './thread-call.ts';
+import type { Control, TransactionThread } from './transaction.ts';
 
 /** `run`: the statement runs in this request. `describe`: the client is told about it. */
 export type Purpose = 'run' | 'describe';
@@ -35,29 +35,25 @@ export type Purpose = 'run' | 'describe';
 export type BegunRead = Attempt | PausedRead;
 
 /**
- * Decides where the statements of one session run. Each begins on the main thread: a plain read on a shared read connection, the others on
- * the session's own. One that stops at a page begins again when the page has come. One that takes too long runs again on an SQL thread;
- * its explicit transaction moves with it, and stays there until it ends. A concurrent transaction runs here until it needs the write lock.
+ * Decides where the statements of one session run. Each begins on the main thread: a plain read on
+ * a shared read connection, the others on the session's own. One that stops at a page begins again
+ * when the page has come. One that takes too long runs again on an SQL thread; its explicit
+ * transaction moves with it, and stays there until it ends. A concurrent transaction runs here
+ * until it needs the write lock.
+ *
+ * Every statement that can affect a transaction passes through `#statement`.
  */
 export class Executor {
   readonly #context: ExecutionContext;
   readonly #here: MainThread;
   readonly #reads: StreamedReads;
   readonly #concurrent: ConcurrentTransaction;
-  #moved: MovedTransaction | undefined;
 
   constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
     this.#context = context;
     this.#here = new MainThread(context);
     this.#reads = new StreamedReads(context, this.#here, readers, engine);
-    this.#concurrent = new ConcurrentTransaction(context, this.#here);
-  }
-
-  /** An explicit transaction is open, here or on an SQL thread. */
-  get inTransaction(): boolean {
-    return (
-      this.#moved !== undefined || this.#concurrent.isLost || !this.#context.connection.autocommit
-    );
+    this.#concurrent = new ConcurrentTransaction(context);
   }
 
   /**
@@ -65,8 +61,8 @@ export class Executor {
    * them would cost a tenth of their time. Give every other result to `queryText`. Undefined: nothing has begun.
    */
   readAtOnce(text: string, parameters: Parameters): BegunRead | undefined {
-    const mayBegin =
-      this.#moved === undefined && !this.#concurrent.isLost && this.#context.conditions.proven;
+    const { conditions, transaction } = this.#context;
+    const mayBegin = transaction.state.kind === 'none' && conditions.proven;
     return mayBegin ? this.#reads.attemptShared(text, parameters, true) : undefined;
   }
 
@@ -75,28 +71,25 @@ export class Executor {
    * @param text the key of `sql` in the caches of read connections. Undefined: no read connection may run it
    */
   *queryText(
-    sql: () => Uint8Array,
+    sqlOf: () => Uint8Array,
     text: string | undefined,
     parameters: Parameters,
     begun: BegunRead | undefined,
   ): Steps<Answer | undefined> {
-    if (this.#moved !== undefined) return yield* this.#moved.query({ sql: sql(), ...parameters });
-    if (text === undefined || this.#concurrent.isLost) return undefined;
+    const { state } = this.#context.transaction;
+    if (state.kind === 'onThread') {
+      const sql = sqlOf();
+      const steps = state.thread.query({ sql, ...parameters });
+      return yield* this.#statement(transactionControlOf(sql), steps);
+    }
+    if (text === undefined || state.kind !== 'none') return undefined;
     return yield* this.#place({ text, parameters }, begun);
   }
 
   /** Runs a statement that `compile` has returned. */
-  *run(call: OwnCall): Steps<Answer> {
-    const plan = this.#moved === undefined ? this.#concurrent.planFor(call) : 'run';
-    if (plan === 'done') return withoutRows;
-    if (plan === 'begin') return yield* this.#beginConcurrent(call);
-    if (plan === 'commit') return yield* this.#commitConcurrent(call);
-    if (plan === 'lock') yield* this.#takeLock(call.statement.sql);
-    const moved = this.#moved;
-    if (moved === undefined) return (yield* this.#place(call, undefined)) ?? withoutRows;
-    if (call.wantsRows) return yield* moved.query(textOf(call));
-    yield* moved.execute(textOf(call));
-    return withoutRows;
+  run(call: OwnCall): Steps<Answer> {
+    const control = controlOf(call.statement);
+    return this.#statement(control, this.#run(call, control));
   }
 
   /**
@@ -109,8 +102,10 @@ export class Executor {
     cursor: ParameterCursor,
     dispose: (statement: Statement, isWholeText: boolean) => void,
   ): Steps<number> {
-    if (this.#moved !== undefined) {
-      const taken = yield* this.#moved.execute({ sql: sql.subarray(offset), ...cursor.rest });
+    const thread = this.#thread;
+    if (thread !== undefined) {
+      const steps = thread.execute({ sql: sql.subarray(offset), ...cursor.rest });
+      const taken = yield* this.#statement(transactionControlOf(sql, offset), steps);
       cursor.skip(taken.types, taken.values);
       return offset + taken.sql;
     }
@@ -127,43 +122,93 @@ export class Executor {
   /** Whether the first statement from `offset` on is compiled on an SQL thread: it is long, or its transaction is there. */
   compilesElsewhere(sql: Uint8Array, offset: number): boolean {
     const { limits, sqlThreads } = this.#context;
-    if (this.#moved !== undefined) return true;
-    return sqlThreads !== undefined && isLongerThan(sql, offset, limits.maxTextBytesHere);
+    if (this.#thread !== undefined) return true;
+    if (sqlThreads === undefined || !isLongerThan(sql, offset, limits.maxTextBytesHere))
+      return false;
+    // Only comments can make a BEGIN long, and it has to run on the session's own connection.
+    return transactionControlOf(sql, offset) === undefined;
   }
 
   /** Compiles the first statement from `offset` on. @throws DqliteError */
   *compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
-    const { connection, record } = this.#context;
+    const { record, transaction } = this.#context;
+    const { kind } = transaction.state;
+    if (kind === 'aborted') transaction.admitCompile(transactionControlOf(sql, offset));
     // This pragma acts while it is compiled, and needs the lock that a converted BEGIN IMMEDIATE has not taken.
-    if (connection.concurrent !== undefined && pragmaOf(sql, offset)?.name === 'delete_database') {
-      yield* this.#lockAtOnce(sql.subarray(offset));
+    if (kind === 'concurrent' && pragmaOf(sql, offset)?.name === 'delete_database') {
+      yield* this.#statement(undefined, this.#lockAtOnce(sql.subarray(offset)));
     }
     try {
       return yield* this.#compile(sql, offset, purpose);
     } catch (error) {
-      record.failedToCompile(sql.subarray(offset), error);
+      if (sessionSurvives(this.#context, error))
+        record.failedToCompile(sql.subarray(offset), error);
       throw error;
     }
   }
 
-  *#lockAtOnce(sql: Uint8Array): Steps {
-    if (this.#context.record.buffer.texts.length > 1) return yield* this.#takeLock(sql);
-    this.rollBack();
-    const cursor = new ParameterCursor(noParameters);
+  /** Replaces the content of the database, outside of a transaction. @param make is called with the write lock */
+  replaceContent(make: () => PublishSteps): Steps {
+    return this.#statement(undefined, this.#replaceContent(make));
+  }
+
+  get #thread(): TransactionThread | undefined {
+    const { state } = this.#context.transaction;
+    return state.kind === 'onThread' ? state.thread : undefined;
+  }
+
+  /** Does the work of one statement, and reports its end to the transaction. */
+  *#statement<Result>(control: Control, steps: Steps<Result>): Steps<Result> {
+    const { running, transaction } = this.#context;
+    let result: Result;
     try {
-      yield* this.runNext(Buffer.from('BEGIN EXCLUSIVE'), 0, cursor, (statement) =>
-        statement.finalize(),
-      );
+      result = yield* steps;
     } catch (error) {
-      this.#concurrent.isLost = true;
+      // Any other error ends the session, the engine or the process, and the transaction with it.
+      if (error instanceof DqliteError) transaction.failed(control, running.explain(error));
       throw error;
+    }
+    transaction.succeeded(control);
+    return result;
+  }
+
+  *#run(call: OwnCall, control: Control): Steps<Answer> {
+    if (!this.#context.transaction.admit(control)) return withoutRows;
+    const plan = this.#concurrent.planFor(call, control);
+    if (plan === 'begin') return yield* this.#beginConcurrent(call);
+    if (plan === 'commit') return yield* this.#commitConcurrent(call);
+    if (plan === 'lock') yield* this.#takeLock(call.statement.sql);
+    const thread = this.#thread;
+    if (thread === undefined) return (yield* this.#place(call, undefined)) ?? withoutRows;
+    if (call.wantsRows) return yield* thread.query(textOf(call));
+    yield* thread.execute(textOf(call));
+    return withoutRows;
+  }
+
+  *#lockAtOnce(sql: Uint8Array): Steps {
+    const { connection, transaction } = this.#context;
+    const isFirst = transaction.replay.texts.length <= 1;
+    yield* this.#takeLock(sql);
+    if (!isFirst || transaction.state.kind !== 'local') return;
+    // The client has seen nothing yet, so SQLite's transaction can begin again, with its own lock.
+    for (const text of ['ROLLBACK', 'BEGIN EXCLUSIVE']) {
+      transaction.replay.clear();
+      const { statement } = connection.prepare(Buffer.from(text));
+      assertSession(statement !== undefined, `${text} is a statement`);
+      const cursor = new ParameterCursor(noParameters);
+      try {
+        yield* this.#place({ statement, cursor, isLast: true, wantsRows: false }, undefined);
+      } finally {
+        statement.finalize();
+      }
     }
   }
 
   *#compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
     const { connection } = this.#context;
     if (this.compilesElsewhere(sql, offset) && !isBlankFrom(sql, offset)) {
-      const { details, taken } = yield* this.#inspect(sql.subarray(offset));
+      const inspecting = this.#inspect(sql.subarray(offset));
+      const { details, taken } = yield* this.#statement(undefined, inspecting);
       if (details === undefined) throw DqliteError.of('engineRestarted');
       const tail = offset + taken.sql;
       return { statement: new RemoteStatement(sql.slice(offset, tail), details), tail };
@@ -175,27 +220,10 @@ export class Executor {
     return prepared;
   }
 
-  /** Replaces the content of the database, outside of a transaction. @param make is called with the write lock */
-  *replaceContent(make: () => PublishSteps): Steps {
-    const { commits, writeAccess } = this.#context;
-    try {
-      yield* admitElsewhere(this.#context, true, undefined);
-      yield* commits.publish(make());
-    } finally {
-      writeAccess.settle();
-    }
-  }
-
-  /** Rolls back the open transaction. */
-  rollBack(): void {
-    this.#concurrent.isLost = false;
-    if (this.#moved === undefined) this.#here.rollBack(false);
-    else this.#moved.end();
-  }
-
-  /** The session ends. Makes no call into the engine, which may have failed. */
-  close(): void {
-    this.#moved?.abandon();
+  *#replaceContent(make: () => PublishSteps): Steps {
+    this.#context.transaction.admit(undefined);
+    yield* admitElsewhere(this.#context, true, undefined);
+    yield* this.#context.commits.publish(make());
   }
 
   /** Finds the place where a statement reaches its end. Undefined: a read connection has refused it. */
@@ -226,16 +254,16 @@ export class Executor {
   /** Runs a statement on an SQL thread that the main thread has given up. */
   *#move(call: Call, { stopped, pinned }: Omit<TooLongAttempt, 'kind'>): Steps<Answer> {
     const context = this.#context;
+    const { kind } = context.transaction.state;
     const wantsRows = 'text' in call || call.wantsRows;
     const wanted = streams(call) ? 'stream' : wantsRows ? 'rows' : 'counts';
     try {
-      const { concurrent } = context.connection;
-      if (concurrent !== undefined && 'statement' in call) {
-        return yield* this.#moveConcurrent(call.statement, stopped, wanted, concurrent.version());
+      if (kind === 'concurrent' && 'statement' in call) {
+        return yield* this.#moveConcurrent(call.statement, stopped, wanted);
       }
-      if (!context.record.buffer.isEmpty) {
-        const moved = this.#beginMove();
-        yield* moved.repeat(this.#here, stopped.text.sql, stopped.version);
+      if (kind === 'local') {
+        const moved = new MovedTransaction(context);
+        yield* moved.start(stopped.text.sql, stopped.version);
         return yield* moved.resume(stopped, wanted);
       }
       if (wanted !== 'stream') return yield* writeOnThread(context, stopped, wantsRows);
@@ -246,74 +274,75 @@ export class Executor {
     }
   }
 
-  /** Describes the first statement of a text on an SQL thread. An open transaction is there afterwards. */
+  /** Describes the first statement of a text on an SQL thread. An open transaction may be there afterwards. */
   *#inspect(sql: Uint8Array): Steps<Done> {
-    const { connection } = this.#context;
+    const context = this.#context;
+    const { connection, transaction } = context;
     const text = { sql, ...noParameters };
-    const isConcurrent = connection.concurrent !== undefined;
-    const isAlone =
-      connection.autocommit || (isConcurrent && this.#concurrent.readsAlone && onlyReads(sql));
-    if (isConcurrent && !isAlone) yield* this.#takeLock(sql);
-    if (this.#moved !== undefined) return yield* this.#moved.inspect(text);
-    if (isAlone) return (yield* inspectOnThread(this.#context, text)).done;
-    return yield* this.#beginMove().repeat(this.#here, sql, connection.version);
+    if (transaction.state.kind === 'concurrent') {
+      const concurrent = this.#concurrent;
+      const isRead = onlyReads(sql);
+      if (isRead && concurrent.readsAlone) {
+        return (yield* inspectOnThread(context, text, concurrent.snapshot)).done;
+      }
+      if ((isRead || pragmaOf(sql) !== undefined) && concurrent.prefersSnapshot) {
+        return yield* new MovedTransaction(context).start(sql, concurrent.giveUpValidation());
+      }
+      yield* this.#takeLock(sql);
+    }
+    const thread = this.#thread;
+    if (thread !== undefined) return yield* thread.inspect(text);
+    if (!transaction.isOpen) return (yield* inspectOnThread(context, text)).done;
+    return yield* new MovedTransaction(context).start(sql, connection.version);
   }
 
   *#beginConcurrent(call: OwnCall): Steps<Answer> {
-    const { connection, record } = this.#context;
-    try {
-      return (
-        (yield* this.#place({ ...call, statement: this.#concurrent.begin() }, undefined)) ??
-        withoutRows
-      );
-    } catch (error) {
-      if (connection.autocommit) record.end();
-      throw error;
-    }
+    const context = this.#context;
+    // Everything that can fail comes first, so that a refused BEGIN leaves no transaction behind.
+    const statement = this.#concurrent.plainBegin;
+    const begin = { ...call, statement, cursor: new ParameterCursor(textOf(call)), isLast: true };
+    if (!tryAdmit(context, begin)) yield* admit(context, begin);
+    context.transaction.beginConcurrent();
+    return (yield* this.#place(begin, undefined)) ?? withoutRows;
   }
 
-  /** Libraries do not roll back after a COMMIT that has failed, so a failure ends the transaction. */
+  /** Drivers do not roll back after a failed COMMIT, so a failure ends the transaction. */
   *#commitConcurrent(call: OwnCall): Steps<Answer> {
-    const { connection, record } = this.#context;
+    const { connection, transaction } = this.#context;
     const wasViolated = connection.violatesForeignKeys;
-    const table = record.buffer.texts.at(-1)?.table;
+    const table = transaction.replay.texts.at(-1)?.table;
     try {
       yield* this.#takeLock(call.statement.sql);
-      return yield* this.run(call);
+      return yield* this.#run(call, { action: 'commit' });
     } catch (error) {
-      // As in SQLite, the client may still mend a violation that is its own.
-      if (!sessionSurvives(this.#context, error) || (wasViolated && isFailedConstraint(error)))
-        throw error;
-      this.rollBack();
-      if (!isFailedConstraint(error)) throw error;
-      this.#context.onConflict(table ?? '');
-      throw lockedSnapshot();
+      if (!sessionSurvives(this.#context, error)) throw error;
+      if (!isFailedConstraint(error)) transaction.abort(error);
+      // As in SQLite, the client may still fix a violation that is its own.
+      else if (!wasViolated) throw this.#concurrent.conflict(table);
+      throw error;
     }
   }
 
   /** Makes the concurrent transaction an ordinary one, here or on an SQL thread. @param sql the statement that comes next */
   *#takeLock(sql: Uint8Array): Steps {
     if ((yield* this.#concurrent.takeLock(true)) !== 'needsThread') return;
-    const moved = this.#beginMove();
-    yield* this.#unlessConflict(moved, moved.repeat(this.#here, sql, this.#context.database.head));
+    const moved = new MovedTransaction(this.#context);
+    yield* this.#unlessConflict(moved, moved.start(sql, this.#context.database.head));
   }
 
-  *#moveConcurrent(
-    statement: Statement,
-    stopped: Stopped,
-    wanted: Wanted,
-    version: Version,
-  ): Steps<Answer> {
-    if (wanted === 'stream' && this.#concurrent.readsAlone) {
-      yield* this.#concurrent.readOnThread(statement, stopped, version);
+  *#moveConcurrent(statement: Statement, stopped: Stopped, wanted: Wanted): Steps<Answer> {
+    const concurrent = this.#concurrent;
+    if (wanted === 'stream' && concurrent.readsAlone) {
+      yield* concurrent.readOnThread(statement, stopped);
       return sent;
     }
-    yield* this.#concurrent.takeLock(false);
-    const moved = this.#beginMove();
-    yield* this.#unlessConflict(
-      moved,
-      moved.repeat(this.#here, stopped.text.sql, this.#context.database.head),
-    );
+    const moved = new MovedTransaction(this.#context);
+    if (!isWrite(statement) && concurrent.prefersSnapshot) {
+      yield* moved.start(stopped.text.sql, concurrent.giveUpValidation());
+      return yield* moved.resume(stopped, wanted);
+    }
+    yield* concurrent.takeLock(false);
+    yield* this.#unlessConflict(moved, moved.start(stopped.text.sql, this.#context.database.head));
     return yield* this.#unlessConflict(moved, moved.resume(stopped, wanted));
   }
 
@@ -322,14 +351,12 @@ export class Executor {
     try {
       return yield* steps;
     } catch (error) {
-      throw moved.differsIn === undefined ? error : this.#concurrent.lose(moved.differsIn);
+      throw moved.differsIn === undefined ? error : this.#concurrent.conflict(moved.differsIn);
     }
   }
+}
 
-  #beginMove(): MovedTransaction {
-    this.#moved = new MovedTransaction(this.#context, () => {
-      this.#moved = undefined;
-    });
-    return this.#moved;
-  }
+function controlOf(statement: Statement): Control {
+  const mayControl = statement.controls || statement instanceof RemoteStatement;
+  return mayControl ? transactionControlOf(statement.sql) : undefined;
 }

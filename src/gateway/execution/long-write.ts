@@ -32,18 +32,14 @@ export function* writeOnThread(
   wantsRows: boolean,
 ): Steps<ThreadAnswer> {
   const { writeAccess } = context;
-  writeAccess.settle();
-  try {
-    return yield* writeAccess.asOnlyLongWrite(() => writeLong({ context, stopped, wantsRows }));
-  } finally {
-    writeAccess.settle();
-  }
+  writeAccess.release();
+  return yield* writeAccess.asOnlyLongWrite(() => writeLong({ context, stopped, wantsRows }));
 }
 
 function* writeLong(write: Write): Steps<ThreadAnswer> {
   const { writeAccess } = write.context;
   for (let attempts = 0; attempts < mostAttempts; attempts++) {
-    writeAccess.settle();
+    writeAccess.release();
     const answer = yield* writeOptimistically(write);
     if (answer === 'needs the lock') break;
     if (answer !== 'again') return answer;

@@ -1,10 +1,12 @@
 import { DqliteError } from '../../base/errors.ts';
+import { transactionControlOf } from '../../base/sql-kinds.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
-import type { Connection, Statement } from '../../sql/engine.ts';
+import { type Connection, isWrite, type Statement } from '../../sql/engine.ts';
 import { RemoteStatement } from '../../sql/remote-statement.ts';
 import { Savepoint } from '../../sql/savepoint.ts';
+import { exceedsConfinement } from '../../sql/sqlite-failures.ts';
 import type { Attempt, OwnCall, PageFaultAttempt, TooLongAttempt } from './attempt.ts';
 import { textOf, withoutRows } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
@@ -16,7 +18,6 @@ const mostValueBytesHere = 512 * 1024;
 export class MainThread {
   readonly #context: ExecutionContext;
   readonly #savepoint: Savepoint;
-  #rollback: Statement | undefined;
 
   constructor(context: ExecutionContext) {
     this.#context = context;
@@ -35,46 +36,45 @@ export class MainThread {
   attempt(call: OwnCall, mayFault: boolean): Attempt {
     const { connection, record } = this.#context;
     const { cursor, isLast, statement, wantsRows } = call;
-    let stop: Attempt | undefined;
     this.start(connection, statement, mayFault);
     try {
       if (this.isTooLong(statement, cursor.remainingBytes)) {
-        stop = { kind: 'tooLong', stopped: record.stopped(textOf(call)) };
-        return stop;
+        return { kind: 'tooLong', stopped: record.stopped(textOf(call)) };
       }
       cursor.bind(statement, statement.parameterCount, isLast);
       const rows = this.#run(statement, wantsRows);
       record.ran(statement, cursor.bound, wantsRows);
       return rows === undefined ? withoutRows : { ...withoutRows, rows };
     } catch (error) {
-      stop = this.stopFor(error, connection, statement, cursor.bound);
+      const stop = this.stopFor(error, connection, statement, cursor.bound);
       if (stop !== undefined) return stop;
       record.failed(statement, cursor.bound, wantsRows, error);
       throw error;
     } finally {
-      this.end(statement, stop !== undefined);
+      this.end(statement);
     }
   }
 
   /** A statement begins to run on this connection. If it can move, it gets little time. */
   start(runsOn: Connection, statement: Statement, mayFault: boolean): void {
-    const { connection, record, running } = this.#context;
+    const { record, running, transaction } = this.#context;
     const canMove = this.canMove(statement);
     running.start(canMove);
     runsOn.confined = canMove && statement.hasLongSteps;
     // SQLite would roll back an explicit transaction together with the write that stops.
-    runsOn.leavesForPages = canMove && mayFault && (statement.readOnly || connection.autocommit);
+    runsOn.leavesForPages = canMove && mayFault && !(isWrite(statement) && transaction.isOpen);
     record.begin(statement, runsOn);
   }
 
   /** Whether a statement of the session's own connection is known to need an SQL thread before its first step. */
   isTooLong(statement: Statement, valueBytes: number): boolean {
-    const { record, sqlThreads } = this.#context;
-    if (record.buffer.isFull || statement instanceof RemoteStatement) return true;
+    const { sqlThreads, transaction } = this.#context;
+    if (statement instanceof RemoteStatement) return true;
+    if (transaction.replay.isFull) return !endsTransaction(statement);
     if (!this.canMove(statement)) return false;
     if (valueBytes > mostValueBytesHere) return true;
-    if (statement.readOnly) return false;
-    if (record.movesEarly && !record.buffer.isEmpty) return true;
+    if (!isWrite(statement)) return false;
+    if (transaction.movesEarly && transaction.isOpen) return true;
     // VACUUM works for milliseconds before SQLite asks whether it has to stop. Reads are too short to look for each of them.
     return statement.parameterCount === 0 && sqlThreads?.wasLong(statement) === true;
   }
@@ -101,12 +101,11 @@ export class MainThread {
   }
 
   /**
-   * Call it after each statement of the session's own connection, also after a failure. Makes the statement ready to run again,
-   * proposes what it committed, and releases the write lock unless a transaction is open.
-   * @param runsAgain the session keeps its lock and the record of its transaction, whatever SQLite has rolled back
+   * Call it after each attempt on the session's own connection, also after a failure. Makes the
+   * statement ready to run again, and proposes what it committed.
    */
-  end(statement: Statement, runsAgain: boolean): void {
-    const { commits, connection, onRan, record, running, writeAccess } = this.#context;
+  end(statement: Statement): void {
+    const { commits, connection, onRan, running } = this.#context;
     running.stop();
     try {
       onRan?.(statement);
@@ -115,24 +114,8 @@ export class MainThread {
     } finally {
       // Also when the engine has failed: the transactions that it published are part of the database's history.
       commits.proposeCaptured(statement.analyzes);
-      if (!runsAgain) writeAccess.settle();
       connection.confined = false;
       this.rest(connection);
-      if (!runsAgain && connection.autocommit) record.end();
-    }
-  }
-
-  /** Rolls back the transaction on the main thread, if one is open. @param runsAgain see `end` */
-  rollBack(runsAgain: boolean): void {
-    const { connection } = this.#context;
-    if (connection.autocommit) return;
-    this.#rollback ??= connection.prepare(Buffer.from('ROLLBACK')).statement;
-    const statement = this.#rollback;
-    if (statement === undefined) return;
-    try {
-      statement.step();
-    } finally {
-      this.end(statement, runsAgain);
     }
   }
 
@@ -157,7 +140,7 @@ export class MainThread {
     if (wantsRows && hasColumns) return this.#savepoint.run(() => this.#heldRows(statement));
     // PRAGMA incremental_vacuum has no columns, and makes a step for each page.
     if (wantsRows) while (statement.step());
-    else if (hasColumns && !statement.readOnly)
+    else if (hasColumns && isWrite(statement))
       this.#savepoint.run(() => stepWithoutRows(statement));
     else stepWithoutRows(statement);
     return undefined;
@@ -189,11 +172,7 @@ function stepWithoutRows(statement: Statement): void {
   }
 }
 
-/** SQLITE_TOOBIG */
-const tooBig = 18;
-
-/** See `Connection.confined`. */
-function exceedsConfinement(error: unknown): boolean {
-  if (!(error instanceof DqliteError)) return false;
-  return (error.wire & 0xff) === tooBig || error.message.endsWith('pattern too complex');
+function endsTransaction({ controls, sql }: Statement): boolean {
+  const action = controls ? transactionControlOf(sql)?.action : undefined;
+  return action === 'commit' || action === 'rollback';
 }

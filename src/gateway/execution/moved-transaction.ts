@@ -1,9 +1,9 @@
-import { assert } from '../../base/assert.ts';
+import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
-import { firstKeyword } from '../../base/sql-kinds.ts';
+import { firstKeyword, transactionControlOf } from '../../base/sql-kinds.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { outlastsTransaction } from '../../sql/connection-settings.ts';
-import type { ConnectionState } from '../../sql/engine.ts';
+import { type ConnectionState, isWrite } from '../../sql/engine.ts';
 import type { BoundText, Done, Ended, Taken } from '../../sql/thread/messages.ts';
 import type { LongStatement } from '../../sql/thread/sql-threads.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -13,31 +13,33 @@ import type { Answer, Stopped } from './attempt.ts';
 import { sent } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
 import { sessionSurvives } from './context.ts';
-import type { MainThread } from './main-thread.ts';
 import type { ThreadAnswer, ThreadCall, ThreadRun } from './thread-call.ts';
 import { longStatement, startOnThread } from './thread-call.ts';
+import type { TransactionThread } from './transaction.ts';
 
 /** `stream`: the client wants the rows while they are made. `rows`: when the statement has ended. `details`: the statement does not run. */
 export type Wanted = 'stream' | 'rows' | 'counts' | 'details';
 
 /** An explicit transaction that has moved to an SQL thread. All its statements run there until it ends. */
-export class MovedTransaction {
+export class MovedTransaction implements TransactionThread {
   /** See `Ended.differsIn`. */
   differsIn: string | undefined;
+  isWriting = false;
   readonly #context: ExecutionContext;
-  readonly #onEnded: () => void;
-  /** Undefined until the thread has got the transaction. */
+  /** Undefined until the thread has got the transaction, and after its release. */
   #call: ThreadCall | undefined;
   /** The version that the transaction sees. Undefined: it has read nothing yet, and will see the head. */
   #version: Version | undefined;
   /** The transaction had chosen its version before it moved. */
   #hadVersion = false;
-  /** The thread has repeated the earlier statements. Until then a write that moves keeps its lock. */
-  #isRepeated = false;
 
-  constructor(context: ExecutionContext, onEnded: () => void) {
+  constructor(context: ExecutionContext) {
     this.#context = context;
-    this.#onEnded = onEnded;
+  }
+
+  get isOpen(): boolean {
+    const running = this.#call?.running;
+    return running?.open === true && !running.unfinished;
   }
 
   /**
@@ -46,9 +48,9 @@ export class MovedTransaction {
    * @param chosen the version that the transaction sees, if it has chosen one
    * @throws DqliteError `notRepeated` when the transaction is lost on the way, or the failure of the compiler
    */
-  *repeat(here: MainThread, sql: Uint8Array, chosen: Version | undefined): Steps<Done> {
+  *start(sql: Uint8Array, chosen: Version | undefined): Steps<Done> {
     const context = this.#context;
-    const { conditions, connection, database, record, writeAccess } = context;
+    const { conditions, connection, database, transaction, writeAccess } = context;
     let pinned: Version | undefined;
     try {
       // The main thread may have stopped a write before SQLite could compare the versions.
@@ -57,26 +59,23 @@ export class MovedTransaction {
       conditions.dependOn(version.number);
       database.pin(version);
       pinned = version;
-      here.rollBack(true);
+      transaction.moveTo(this);
       const job = (state: ConnectionState): LongStatement => ({
         ...longStatement(context, { sql, ...noParameters }, version, howFor('details')),
         state,
-        transaction: record.buffer.texts,
+        transaction: transaction.replay.texts,
       });
       this.#call = yield* startOnThread(context, job, (end) => this.#ran(end));
       this.#version = version;
       this.#hadVersion = chosen !== undefined;
-      record.movesEarly = false;
-      record.buffer.clear();
+      transaction.replay.clear();
       const done = yield* this.#call.next(false);
       if (done.type !== 'done') throw DqliteError.of('engineRestarted');
       return done;
     } catch (error) {
-      throw this.#isHeld() || !connection.autocommit ? error : this.#lostOnTheWay(error);
+      throw this.isOpen || !connection.autocommit ? error : this.#lostOnTheWay(error);
     } finally {
       if (pinned !== undefined) database.unpin(pinned);
-      this.#isRepeated = true;
-      if (!this.#isHeld()) this.end();
     }
   }
 
@@ -85,44 +84,29 @@ export class MovedTransaction {
     return this.#finish(this.#next(stopped.text, howFor(wanted), stopped), wanted);
   }
 
-  /** Runs the first statement of a text, and sends or returns its rows. */
   *query(text: BoundText): Steps<Answer> {
     const wanted = (yield* this.#admit(text)) === 'reads' ? 'stream' : 'rows';
     return yield* this.#finish(this.#next(text, howFor(wanted)), wanted);
   }
 
-  /** Runs the first statement of a text, and with the write lock those that follow. Returns how far they have come. */
+  /** With the write lock, the statements that follow in the text run too. */
   *execute(text: BoundText): Steps<Taken> {
     yield* this.#admit(text);
-    const how = { ...howFor('counts'), goesOn: this.#context.writeAccess.holdsLock };
+    // The session has to see how each statement ends that controls the transaction.
+    const goesOn =
+      this.#context.writeAccess.holdsLock && transactionControlOf(text.sql) === undefined;
+    const how = { ...howFor('counts'), goesOn };
     return (yield* this.#answer(this.#next(text, how), 'counts')).done.taken;
   }
 
-  /** Describes the first statement of a text. */
   *inspect(text: BoundText): Steps<Done> {
     yield* admitElsewhere(this.#context, false, this.#version);
     return (yield* this.#answer(this.#next(text, howFor('details')), 'details')).done;
   }
 
-  /** The transaction has ended on the thread, or is rolled back now. */
-  end(): void {
-    const { connection, record, writeAccess } = this.#context;
-    this.abandon();
-    if (connection.autocommit) record.buffer.clear();
-    writeAccess.settle();
-  }
-
-  /** Frees the thread, without a call into the engine of the main thread. */
-  abandon(): void {
+  release(): void {
     this.#call?.running.rollBack();
     this.#call = undefined;
-    this.#onEnded();
-  }
-
-  /** The thread has the transaction, and is ready for its next statement. */
-  #isHeld(): boolean {
-    const running = this.#call?.running;
-    return running?.open === true && !running.unfinished;
   }
 
   *#admit(text: BoundText): Steps<Effect> {
@@ -133,20 +117,20 @@ export class MovedTransaction {
 
   #next(text: BoundText, how: ThreadRun, stopped?: Stopped): ThreadCall {
     const call = this.#call;
-    assert(call !== undefined, 'a thread holds the transaction');
+    assertSession(call !== undefined, 'a thread holds the transaction');
     this.#version ??= this.#context.database.startVersion;
     const job = longStatement(this.#context, text, this.#version, how, stopped);
     call.running.next({ ...job, transaction: [] });
     return call;
   }
 
-  #ran({ differsIn, hasVersion, open, settings, writing }: Ended): void {
-    const { connection, writeAccess } = this.#context;
+  #ran({ differsIn, hasVersion, settings, writing }: Ended): void {
+    const { connection } = this.#context;
     this.differsIn = differsIn;
+    this.isWriting = writing;
     if (!hasVersion && !this.#hadVersion) this.#version = undefined;
     // The thread tells nothing when its transaction is rolled back, but the settings stay.
     if (settings !== undefined) connection.applySettings(settings.filter(outlastsTransaction));
-    if (open && !writing && this.#isRepeated) writeAccess.yieldUnwritten();
   }
 
   #finish(call: ThreadCall, wanted: Wanted): Steps<Answer> {
@@ -167,14 +151,8 @@ export class MovedTransaction {
       try {
         yield* call.next();
       } catch (error) {
-        if (running.unfinished) throw error;
+        if (running.unfinished || !(error instanceof DqliteError)) throw error;
       }
-    }
-    if (!running.open) {
-      this.#context.record.rolledBackBy = DqliteError.of(
-        'notRepeated',
-        'a query did not stop in time',
-      );
     }
     return sent;
   }
@@ -190,13 +168,11 @@ export class MovedTransaction {
     } catch (error) {
       // When the session has stopped waiting, nobody knows what the statement has done to the transaction.
       if (running.unfinished || (error instanceof DqliteError && error.code === 'notRepeated')) {
-        this.end();
+        this.release();
         throw this.#lostOnTheWay(error);
       }
       // A read never ends a transaction in SQLite. Here it does when it ends with its thread, and the client has to hear of that.
       throw onlyReads && !running.open ? this.#lostOnTheWay(error) : error;
-    } finally {
-      if (!running.open) this.end();
     }
   }
 
@@ -204,7 +180,7 @@ export class MovedTransaction {
   #lostOnTheWay(cause: unknown): unknown {
     if (!sessionSurvives(this.#context, cause)) return cause;
     if (cause.code !== 'notRepeated') return DqliteError.of('notRepeated', cause.message);
-    this.#context.record.movesEarly = true;
+    this.#context.transaction.replayDiffered();
     return cause;
   }
 }
@@ -235,6 +211,6 @@ const effects = new Map<string, Effect>([
 function effectOf({ details }: Done): Effect {
   if (details === undefined) throw DqliteError.of('engineRestarted');
   // PRAGMA optimize decides only while it runs whether it writes.
-  if (!details.readOnly || details.analyzes) return 'writes';
+  if (isWrite(details) || details.analyzes) return 'writes';
   return details.columns.length > 0 ? 'reads' : 'controls';
 }

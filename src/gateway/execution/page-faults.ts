@@ -26,19 +26,12 @@ export class PageFaults {
     this.mayFault = slot !== this.#lastSlot;
     this.#lastSlot = slot;
     if (!this.mayFault) return true;
-    let hasCome = false;
-    try {
-      // A statement that needs many pages probably needs those behind them, too.
-      const fetched = database.store.memory.fetch(slot, 2 ** Math.max(0, earlier - 2));
-      yield* requester.task.pause(
-        (waiter) => waitForPromise(fetched, waiter, 'the disk'),
-        'notLeader',
-      );
-      hasCome = true;
-    } finally {
-      // A write has kept its lock.
-      if (!hasCome) writeAccess.settle();
-    }
+    // A statement that needs many pages probably needs those behind them, too.
+    const fetched = database.store.memory.fetch(slot, 2 ** Math.max(0, earlier - 2));
+    yield* requester.task.pause(
+      (waiter) => waitForPromise(fetched, waiter, 'the disk'),
+      'notLeader',
+    );
     return true;
   }
 }

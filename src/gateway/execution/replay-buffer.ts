@@ -16,8 +16,6 @@ const nothing = new Uint8Array(0);
  * statements takes too long.
  */
 export class ReplayBuffer {
-  /** A read of the concurrent transaction has run on an SQL thread. */
-  hasLongRead = false;
   #texts: RepeatedText[] = [];
   #bytes = 0;
   #hasWritten = false;
@@ -28,11 +26,6 @@ export class ReplayBuffer {
   /** The statements so far. Reads before the first write have seen only the version, so they are only there as checks of a concurrent transaction. */
   get texts(): readonly RepeatedText[] {
     return this.#texts;
-  }
-
-  /** No statement of an explicit transaction has run. */
-  get isEmpty(): boolean {
-    return this.#texts.length === 0;
   }
 
   /** A statement of the transaction may have changed something. */
@@ -75,7 +68,6 @@ export class ReplayBuffer {
   dropChecks(): void {
     this.#texts = this.#texts.filter(({ isCheck }) => !isCheck);
     this.#bytes = this.#texts.reduce((sum, text) => sum + bytesOf(text), 0);
-    this.hasLongRead = false;
   }
 
   /** No transaction is open any more. */
@@ -83,7 +75,6 @@ export class ReplayBuffer {
     if (this.#bytes === 0) return;
     this.#texts = [];
     this.#hasWritten = false;
-    this.hasLongRead = false;
     this.#bytes = 0;
     this.#block = nothing;
     this.#used = 0;

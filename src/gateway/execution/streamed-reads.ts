@@ -64,11 +64,11 @@ export class StreamedReads {
     return this.#begin(read, mayFault);
   }
 
-  /** The same on a read connection. @throws DqliteError also when the text cannot be compiled */
+  /** The same on a read connection, outside of transactions. @throws DqliteError also when the text cannot be compiled */
   attemptShared(text: string, parameters: Parameters, mayFault: boolean): Attempt | PausedRead {
-    const { autocommit, customized, touched } = this.#context.connection;
-    // The session's settings, temporary tables or open transaction may give the text another meaning.
-    if (customized || !autocommit || touched !== undefined) return refused;
+    const { customized, touched } = this.#context.connection;
+    // The session's settings or temporary tables may give the text another meaning.
+    if (customized || touched !== undefined) return refused;
     this.#readElsewhere = true;
     const reader = this.#readers.take(this.#user, text);
     const statement = reader?.lent?.statement;
@@ -126,7 +126,7 @@ export class StreamedReads {
       result = 'stopped' in failed ? { kind: 'tooLong', stopped: failed.stopped, pinned } : failed;
     } finally {
       if (pinned !== undefined && result.kind !== 'tooLong') database.unpin(pinned);
-      this.#end(read, result);
+      this.#end(read);
     }
     return result;
   }
@@ -142,7 +142,7 @@ export class StreamedReads {
     } finally {
       // The client may get rows from now on, and the statement cannot begin again.
       runsOn.leavesForPages = false;
-      if (result.kind !== 'paused') this.#end(read, result);
+      if (result.kind !== 'paused') this.#end(read);
     }
     return result;
   }
@@ -198,9 +198,9 @@ export class StreamedReads {
     throw error;
   }
 
-  #end({ reader, statement }: Read, result: Attempt): void {
+  #end({ reader, statement }: Read): void {
     if (reader === undefined) {
-      this.#here.end(statement, 'stopped' in result);
+      this.#here.end(statement);
       return;
     }
     const { onRan, running } = this.#context;

@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts';
+import { assertSession, SessionBug } from '../../base/assert.ts';
 import type { ErrorName } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { ConnectionState, InSteps } from '../../sql/engine.ts';
@@ -29,9 +29,9 @@ export function longStatement(
   how: ThreadRun,
   stopped?: Stopped,
 ): LongStatement {
-  const { client, connection, database, format, limits } = context;
+  const { client, connection, database, format, limits, transaction } = context;
   const sent = how.kind === 'read' ? stopped?.sentRows : undefined;
-  const isCompared = sent !== undefined || connection.concurrent !== undefined;
+  const isCompared = sent !== undefined || transaction.state.kind === 'concurrent';
   return {
     ...how,
     client,
@@ -62,7 +62,7 @@ export function* startOnThread(
   onEnd?: (end: Ended) => void,
 ): Steps<ThreadCall> {
   const { connection, requester, sqlThreads } = context;
-  assert(sqlThreads !== undefined, 'only statements that can move do');
+  assertSession(sqlThreads !== undefined, 'only statements that can move do');
   const state = yield* inTurns(requester, connection.readState(), 'notLeader');
   return new ThreadCall(context, sqlThreads.run(job(state)), onEnd);
 }
@@ -96,11 +96,15 @@ export function* readOnThread(
   }
 }
 
-/** Describes the first statement of a text that is too long for the main thread, and needs nothing of a transaction. */
-export function* inspectOnThread(context: ExecutionContext, text: BoundText): Steps<ThreadAnswer> {
+/** Describes the first statement of a text that is too long for the main thread, and needs nothing of a transaction but its snapshot. */
+export function* inspectOnThread(
+  context: ExecutionContext,
+  text: BoundText,
+  snapshot?: Version,
+): Steps<ThreadAnswer> {
   const how = { kind: 'inspect', rows: false } as const;
   const call = yield* startOnThread(context, (state) => ({
-    ...longStatement(context, text, context.database.startVersion, how),
+    ...longStatement(context, text, snapshot ?? context.database.startVersion, how),
     state,
   }));
   try {
@@ -173,7 +177,7 @@ export class ThreadCall {
       }
     } catch (error) {
       // A client that has sent an INTERRUPT expects the answer to that, and no failure.
-      if (!requester.input.interrupted) throw error;
+      if (!requester.input.interrupted || error instanceof SessionBug) throw error;
       return undefined;
     } finally {
       this.running.interrupt();
@@ -207,6 +211,7 @@ export class ThreadCall {
     }
     if (message.type !== 'rows') this.#onEnd?.(message);
     if (message.type !== 'failed') return message;
+    if (message.code === 'sessionFailed') throw new SessionBug(message.message);
     const error = this.#errorOf(message);
     if (message.counts !== undefined) connection.setCounts(message.counts);
     throw running.stoppedBy === undefined ? error : DqliteError.of(running.stoppedBy);

@@ -3,25 +3,20 @@ import { endOfStatement } from '../../base/sql-statements.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { RowDigest } from '../../protocol/row-digest.ts';
-import type { Connection, Statement } from '../../sql/engine.ts';
-import { isDeterministic } from '../../sql/sqlite-failures.ts';
+import { type Connection, isWrite, type Statement } from '../../sql/engine.ts';
+import { isDeterministic, isIndependentOfData } from '../../sql/sqlite-failures.ts';
 import type { BoundText, Preconditions } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Stopped } from './attempt.ts';
-import { ReplayBuffer } from './replay-buffer.ts';
+import type { Transaction } from './transaction.ts';
 
 /**
  * Notes what the client sees of each statement on the main thread, and what the statement depends on. So the statement, or its whole
  * transaction, can run again, and `sql/thread/repetition.ts` can prove that the second run is the same.
  */
 export class TransactionRecord {
-  /** The statements of the explicit transaction that is open on the main thread. */
-  readonly buffer = new ReplayBuffer();
-  /** The last transaction could not be repeated. The next one moves before its first write, when there is nothing to repeat. */
-  movesEarly = false;
-  /** The open transaction was rolled back, for this reason. The client has not been told yet. */
-  rolledBackBy: DqliteError | undefined;
   readonly #connection: Connection;
+  readonly #transaction: Transaction;
   readonly #hasThreads: boolean;
   /** The version that the transaction saw when the running statement began. */
   #versionBefore: Version | undefined;
@@ -30,8 +25,9 @@ export class TransactionRecord {
   readonly #rows = new RowDigest();
 
   /** @param hasThreads without SQL threads only concurrent transactions run again */
-  constructor(connection: Connection, hasThreads: boolean) {
+  constructor(connection: Connection, transaction: Transaction, hasThreads: boolean) {
     this.#connection = connection;
+    this.#transaction = transaction;
     this.#hasThreads = hasThreads;
   }
 
@@ -49,7 +45,7 @@ export class TransactionRecord {
 
   /** The digest for a message with rows. Undefined: nothing will be compared with this message. */
   digestFor(end: 'part' | 'done'): RowDigest | undefined {
-    const isCompared = end === 'part' || !this.buffer.isEmpty;
+    const isCompared = end === 'part' || this.#transaction.isOpen;
     return isCompared && this.#mayRepeat() ? this.#rows : undefined;
   }
 
@@ -83,17 +79,27 @@ export class TransactionRecord {
    */
   failed(statement: Statement, parameters: Parameters, wantsRows: boolean, error: unknown): void {
     if (!(error instanceof DqliteError)) return;
-    const hasSentRows = statement.readOnly && this.#rows.seen.rowCount > 0;
-    const hasYielded = statement.readOnly && error.code === 'rowsYielded';
+    const isRead = !isWrite(statement);
     if (isDeterministic(error)) this.#remember(statement, parameters, wantsRows, error.message);
-    else if (hasYielded) this.#remember(statement, parameters, false, undefined, true);
-    else if (hasSentRows) this.ran(statement, parameters, true);
+    else if (isRead && error.code === 'rowsYielded') {
+      this.#remember(statement, parameters, false, undefined, true);
+    } else {
+      if (isRead && this.#rows.seen.rowCount > 0) this.ran(statement, parameters, true);
+      this.#sawUnrepeatable(error);
+    }
   }
 
   /** The compiler has refused the first statement of this text. That tells a concurrent transaction something of its schema. */
-  failedToCompile(sql: Uint8Array, error: unknown): void {
+  failedToCompile(sql: Uint8Array, error: DqliteError): void {
+    if (!this.#isConcurrent) return;
     const connection = this.#connection;
-    if (!isDeterministic(error) || connection.concurrent === undefined) return;
+    // The compiler may have used a cached schema, without reading the page that has its version.
+    connection.concurrent?.version();
+    connection.touched?.add(1);
+    if (!isDeterministic(error)) {
+      this.#sawUnrepeatable(error);
+      return;
+    }
     const text = {
       sql: new Uint8Array(sql.subarray(0, endOfStatement(sql))),
       ...noParameters,
@@ -107,22 +113,26 @@ export class TransactionRecord {
       hasLongSteps: false,
       isCheck: true,
     };
-    this.buffer.add(text, false);
+    this.#transaction.replay.add(text, false);
   }
 
-  /** No transaction is open on the main thread any more. */
-  end(): void {
-    this.buffer.clear();
-    this.#connection.endConcurrent();
+  /** An error that cannot be replayed may still have told a concurrent transaction something about its data. */
+  #sawUnrepeatable(error: DqliteError): void {
+    if (!isIndependentOfData(error)) this.#transaction.limitValidation('none');
+  }
+
+  get #isConcurrent(): boolean {
+    return this.#transaction.state.kind === 'concurrent';
   }
 
   #mayRepeat(): boolean {
-    return this.#hasThreads || this.#connection.concurrent !== undefined;
+    return this.#hasThreads || this.#isConcurrent;
   }
 
   #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
-    const { connectionBound, controls, readOnly, volatile } = statement;
-    const inTransaction = !this.buffer.isEmpty;
+    const { connectionBound, controls, volatile } = statement;
+    const readOnly = !isWrite(statement);
+    const inTransaction = this.#transaction.isOpen;
     const isPlainRead = readOnly && !(inTransaction || controls || connectionBound || volatile);
     if (isPlainRead) return undefined;
     // The client sees results before a move only in a transaction, and as the first rows of a read. Default values can be
@@ -144,9 +154,10 @@ export class TransactionRecord {
   ): void {
     const preconditions = this.#preconditions;
     const connection = this.#connection;
-    const { buffer } = this;
+    const buffer = this.#transaction.replay;
     if (preconditions === undefined || connection.autocommit) return;
-    const { controls, hasLongSteps, readOnly, repeats, table } = statement;
+    const { controls, hasLongSteps, repeats, table } = statement;
+    const readOnly = !isWrite(statement);
     const hasColumns = statement.columnCount > 0;
     const rows = wantsRows && hasColumns ? this.#rows.seen : undefined;
     const isRead = readOnly && hasColumns;
@@ -160,7 +171,7 @@ export class TransactionRecord {
     const isCheck =
       (isRead && !(isSeen && repeats && buffer.hasWritten)) ||
       (failure !== undefined && hasNoVersion);
-    if (isCheck && connection.concurrent === undefined) return;
+    if (isCheck && !this.#isConcurrent) return;
     const counts = isRead ? undefined : connection.counts();
     const text = {
       sql: statement.sql,

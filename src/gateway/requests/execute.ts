@@ -13,7 +13,7 @@ export const sliceMs = 5;
 /** Runs a prepared statement, and answers with its counts. */
 export function* exec(session: Session, request: RequestOf<'exec'>): Steps {
   if (!session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(request.database);
+  const open = session.database(request.database);
   const statement = open.statements.byId(request.statement);
   const cursor = new ParameterCursor(request.parameters);
   yield* open.executor.run({ statement, cursor, isLast: true, wantsRows: false });
@@ -29,7 +29,7 @@ export function* execSql(
   { database, sql, parameters }: RequestOf<'execSql'>,
 ): Steps {
   if (!session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(database);
+  const open = session.database(database);
   const { texts } = open.statements;
   const text = cacheKey(sql, session.shared.limits.maxCachedTextBytes);
   const statement = text === undefined ? undefined : texts.take(text);
@@ -66,10 +66,13 @@ function* runAll(
 }
 
 /** Answers as soon as the writes are committed, or their transaction goes on, with the counts as they are now. */
-function* answerCounts(session: Session, { conditions, connection }: OpenDatabase): Steps {
+function* answerCounts(
+  session: Session,
+  { conditions, connection, transaction }: OpenDatabase,
+): Steps {
   const lastInsertId = connection.lastInsertRowid();
   const rowsAffected = connection.changes();
-  const isEarly = (): boolean => !connection.autocommit && conditions.tryOwe();
+  const isEarly = (): boolean => transaction.isOpen && conditions.tryOwe();
   if (!conditions.mayAnswer && !isEarly()) yield* conditions.untilMet();
   session.reply({ kind: 'result', lastInsertId, rowsAffected });
 }

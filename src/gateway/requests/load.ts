@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts';
+import { assertSession } from '../../base/assert.ts';
 import { DqliteError, WireError } from '../../base/errors.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -18,7 +18,7 @@ export function* load(session: Session, request: RequestOf<'load'>): Steps {
   const { check, database, first, pageCount, pages } = request;
   const digest = first === 1 && check !== undefined ? yield* newDigest(session) : undefined;
   if (!session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(database);
+  const open = session.database(database);
   if (first === 1) {
     session.arriving?.release();
     session.arriving = begin(session, open, pageCount, digest);
@@ -57,7 +57,7 @@ function begin(
   digest: PagesDigest | undefined,
 ): NewContent {
   open.connection.checkWrites();
-  if (open.inTransaction) throw DqliteError.of('openTransaction');
+  if (open.transaction.needsEnd) throw DqliteError.of('openTransaction');
   const { database } = replicaOf(session, open);
   const { head, store } = database;
   const { limits, capacityOnDisk: capacity } = store;
@@ -86,6 +86,6 @@ function* replace(
 
 function replicaOf({ shared }: Session, { name }: OpenDatabase): Replica {
   const replica = shared.machine.replicas.get(name);
-  assert(replica !== undefined, 'an open database has a replica');
+  assertSession(replica !== undefined, 'an open database has a replica');
   return replica;
 }

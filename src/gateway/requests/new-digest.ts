@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts';
+import { assertSession } from '../../base/assert.ts';
 import { loadHashing } from '../../base/hashing.ts';
 import { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { Session } from '../sessions/session.ts';
@@ -12,6 +12,6 @@ export function* newDigest(session: Session): Steps<PagesDigest> {
     digest = new PagesDigest(hashing);
   });
   yield* session.task.pause((waiter) => waitForPromise(loaded, waiter), undefined);
-  assert(digest !== undefined, 'the wait ends when the library is loaded');
+  assertSession(digest !== undefined, 'the wait ends when the library is loaded');
   return digest;
 }

@@ -19,7 +19,7 @@ type Query = RequestOf<'query'> | RequestOf<'querySql'>;
 /** Runs a prepared statement, or a text with one statement, and answers with its rows. */
 export function query(session: Session, request: Query): Steps | undefined {
   if (!session.ready) return queryInSteps(session, request, undefined);
-  const open = session.databaseForSql(request.database);
+  const open = session.database(request.database);
   const text = sharedTextOf(session, open, request);
   const begun = text === undefined ? undefined : open.executor.readAtOnce(text, request.parameters);
   return begun?.kind === 'done' ? undefined : queryInSteps(session, request, begun);
@@ -27,7 +27,7 @@ export function query(session: Session, request: Query): Steps | undefined {
 
 function* queryInSteps(session: Session, request: Query, begun: BegunRead | undefined): Steps {
   if (begun === undefined && !session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(request.database);
+  const open = session.database(request.database);
   const { conditions, executor, statements } = open;
   const text = sharedTextOf(session, open, request);
   const sql = (): Uint8Array =>

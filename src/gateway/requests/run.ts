@@ -8,7 +8,7 @@ import { query } from './query.ts';
 /** Runs a text with one statement, and answers with its rows and its counts, and with what the session holds afterwards. */
 export function* run(session: Session, request: RequestOf<'run'>): Steps {
   if (!session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(request.database);
+  const open = session.database(request.database);
   const { connection } = open;
   const before = connection.counts().totalChanges;
   const steps = query(session, { ...request, kind: 'querySql', schema: 1 });
@@ -36,7 +36,7 @@ export function setCounts(session: Session, counts: RequestOf<'setCounts'>): und
 /** Describes the first statement of a text, and does not run it. */
 export function* inspect(session: Session, { database, sql }: RequestOf<'inspect'>): Steps {
   if (!session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(database);
+  const open = session.database(database);
   const { statement, tail } = yield* open.statements.compileFirst(sql, 'describe');
   const { explains, parameterNames, readOnly, ...details } = detailsOf(statement);
   const parameters = parameterNames.map((name) => name ?? '');

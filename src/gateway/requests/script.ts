@@ -18,7 +18,7 @@ export function* script(session: Session, { database, sql }: RequestOf<'script'>
   let taken = 0;
   session.replies.ranBytes = 0;
   if (!session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(database);
+  const open = session.database(database);
   const { clock } = session.shared;
   const answerAt = clock.now() + answerAfterMs;
   let pauseAt = clock.now() + sliceMs;

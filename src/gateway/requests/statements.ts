@@ -9,7 +9,7 @@ import type { Steps } from '../waiting/task.ts';
 /** Compiles a statement and keeps it for the client. */
 export function* prepare(session: Session, request: RequestOf<'prepare'>): Steps {
   if (!session.ready) yield* session.untilReady();
-  const open = session.databaseForSql(request.database);
+  const open = session.database(request.database);
   if (open.statements.prepared.full) throw DqliteError.of('tooManyStatements');
   const compiled = yield* request.schema === 0
     ? open.statements.compileOnly(request.sql, 'describe')

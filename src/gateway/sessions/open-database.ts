@@ -8,6 +8,7 @@ import type { Connection, Engine } from '../../sql/engine.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
 import type { ExecutionContext, Tally } from '../execution/context.ts';
 import { Executor } from '../execution/executor.ts';
+import { Transaction } from '../execution/transaction.ts';
 import { TransactionRecord } from '../execution/transaction-record.ts';
 import type { DatabaseUse } from '../ports/request-times.ts';
 import { AnswerConditions } from '../reads/answer-conditions.ts';
@@ -26,6 +27,7 @@ export class OpenDatabase {
   /** The engine of the connection. */
   readonly engine: Engine;
   readonly executor: Executor;
+  readonly transaction: Transaction;
   readonly statements: SessionStatements;
   readonly conditions: AnswerConditions;
   readonly running: RunningTime;
@@ -40,8 +42,8 @@ export class OpenDatabase {
   readonly #replica: Replica;
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
-  readonly #record: TransactionRecord;
   readonly #repeated: RepeatedStatements;
+  #isClosed = false;
 
   /**
    * Opens the database of this name. The first write creates it if it does not exist.
@@ -66,7 +68,7 @@ export class OpenDatabase {
     const { task } = requester;
     const { database } = replica;
     const common = shared.databaseOf(replica);
-    const isLost = (): boolean => this.lost;
+    const isLost = (): boolean => this.lost || this.#isClosed || engine.broken;
     const running = new RunningTime(clock, limits, shared.budget, options.cancelled);
     const connection = engine.connect(database);
     connection.readOnlyFor = follows ? 'a follower' : options.readOnlyFor;
@@ -82,7 +84,7 @@ export class OpenDatabase {
       leaderWatch,
       task,
       limits,
-      isLost,
+      isLost: () => this.lost,
     });
     const commits = new Commits({
       machine,
@@ -95,7 +97,8 @@ export class OpenDatabase {
       onAnalyzed: (version) => common.readers.renewAt(version),
       onTableRebuilt: (table) => shared.onTableRebuilt?.(textOfName(database.name), table),
     });
-    const record = new TransactionRecord(connection, sqlThreads !== undefined);
+    const transaction = new Transaction(connection, writeAccess, () => !isLost());
+    const record = new TransactionRecord(connection, transaction, sqlThreads !== undefined);
     const repeated = new RepeatedStatements(shared.statementCaches);
     const context: ExecutionContext = {
       requester,
@@ -110,6 +113,7 @@ export class OpenDatabase {
       writeAccess,
       commits,
       running,
+      transaction,
       record,
       repeated,
       tally: this.tally,
@@ -125,6 +129,7 @@ export class OpenDatabase {
       limits,
       shared.statementCaches,
     );
+    this.transaction = transaction;
     this.connection = connection;
     this.engine = engine;
     this.conditions = conditions;
@@ -138,7 +143,6 @@ export class OpenDatabase {
     this.#replica = replica;
     this.#common = common;
     this.#writeAccess = writeAccess;
-    this.#record = record;
     this.#repeated = repeated;
     common.join();
   }
@@ -152,11 +156,6 @@ export class OpenDatabase {
     return this.#machine.leadingTerm !== this.#term;
   }
 
-  /** An explicit transaction is open. */
-  get inTransaction(): boolean {
-    return this.executor.inTransaction;
-  }
-
   /** Other writers of the database wait for this session. */
   get holdsLock(): boolean {
     return this.#writeAccess.holdsLock;
@@ -164,7 +163,7 @@ export class OpenDatabase {
 
   /** A new request begins. */
   startRequest(): void {
-    this.conditions.reset(this.inTransaction);
+    this.conditions.reset(this.transaction.isOpen);
     this.running.reset();
     this.tally.rowsSent = 0;
     this.tally.writes = false;
@@ -178,31 +177,13 @@ export class OpenDatabase {
     return touched;
   }
 
-  /**
-   * Sets `Connection.readOnlyFor` before a request. When the right to write was taken away in an open transaction, rolls it
-   * back. @throws DqliteError `mayOnlyRead`: a transaction was rolled back
-   */
+  /** Sets `Connection.readOnlyFor` before a request. Aborts an open transaction that has lost the right to write. */
   restrict(readOnlyFor: string | undefined): void {
-    const { connection } = this;
+    const { connection, transaction } = this;
     if (this.follows || connection.readOnlyFor === readOnlyFor) return;
     connection.readOnlyFor = readOnlyFor;
-    if (readOnlyFor === undefined || !this.inTransaction) return;
-    this.executor.rollBack();
-    connection.checkWrites();
-  }
-
-  /** Rolls back the open transaction. The next request of the client fails with `reason`. */
-  expire(reason: 'transactionExpired' | 'transactionKilled'): void {
-    this.#record.rolledBackBy = DqliteError.of(reason);
-    this.executor.rollBack();
-  }
-
-  /** @throws DqliteError once, when the transaction was rolled back between two requests */
-  tellRollback(): void {
-    const { rolledBackBy } = this.#record;
-    if (rolledBackBy === undefined) return;
-    this.#record.rolledBackBy = undefined;
-    throw rolledBackBy;
+    if (readOnlyFor === undefined || !transaction.isOpen) return;
+    transaction.abort(DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(this.name)));
   }
 
   /** Rolls back what is open and frees everything. */
@@ -218,11 +199,11 @@ export class OpenDatabase {
   }
 
   #release(): void {
-    this.executor.close();
+    this.#isClosed = true;
     this.#common.leave();
     this.statements.close();
     this.#repeated.close();
-    this.#writeAccess.keepLock(false);
+    this.transaction.close();
     this.#machine.close(this.#replica);
   }
 }

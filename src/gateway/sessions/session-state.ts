@@ -8,7 +8,7 @@ export function stateOf(open: OpenDatabase | undefined) {
   if (open === undefined) return { inTransaction: 0, bound: 0 };
   const { customized, settings } = open.connection;
   const isBound = customized || settings.length > 0;
-  return { inTransaction: open.inTransaction ? 1 : 0, bound: isBound ? 1 : 0 };
+  return { inTransaction: open.transaction.needsEnd ? 1 : 0, bound: isBound ? 1 : 0 };
 }
 
 /** What a client with the flag `toldState` knows of its session. */

@@ -1,3 +1,4 @@
+import { SessionBug } from '../../base/assert.ts';
 import { DqliteError, type ErrorName, WireError } from '../../base/errors.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { MessageTooLarge, type ProtocolVersion } from '../../protocol/framer.ts';
@@ -140,13 +141,6 @@ export class Session implements MemoryHolder, Requester {
     return open;
   }
 
-  /** The same for a request that runs SQL. @throws DqliteError `noDatabase`, or why the transaction was rolled back */
-  databaseForSql(id: number | bigint): OpenDatabase {
-    const open = this.database(id);
-    open.tellRollback();
-    return open;
-  }
-
   /** Opens the only database of this session. @throws DqliteError */
   openDatabase(name: string, { follows, format }: Pick<OpenOptions, 'follows' | 'format'>): void {
     if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
@@ -263,7 +257,7 @@ export class Session implements MemoryHolder, Requester {
       return 'statement';
     }
     const open = this.#database;
-    if (open?.inTransaction !== true) return 'nothing';
+    if (open?.transaction.isOpen !== true) return 'nothing';
     this.#expire(open, 'transactionKilled');
     return 'transaction';
   }
@@ -290,6 +284,28 @@ export class Session implements MemoryHolder, Requester {
     this.answers.flush();
     this.close();
     this.#output.close();
+  }
+
+  /**
+   * Ends the session after an assertion about its own state has failed. Closing its SQL connection
+   * releases all that it holds, and the other sessions never saw its uncommitted pages.
+   */
+  discard(bug: SessionBug): void {
+    const { times, onSessionBug } = this.shared;
+    const open = this.#dropDatabase();
+    onSessionBug(bug, open && textOfName(open.name));
+    times.failed('sessionFailed');
+    // The answer to a script reports how many of its statements have run, which must be certain.
+    const isInDoubt =
+      open !== undefined &&
+      this.task.busy &&
+      (open.commits.hasProposed ||
+        ((this.replies.ranBytes ?? 0) > 0 && !open.conditions.committed));
+    open?.close();
+    const failure = DqliteError.of('sessionFailed');
+    // A client without a request would take the error for the answer to its next one.
+    if (!this.task.busy) this.end();
+    else this.end(isInDoubt ? DqliteError.of('leadershipLost', failure.message) : failure);
   }
 
   /** Gives the connection away, because the client is another server: it carries Raft from now on. */
@@ -327,8 +343,12 @@ export class Session implements MemoryHolder, Requester {
 
   #expire(open: OpenDatabase, reason: 'transactionExpired' | 'transactionKilled'): void {
     try {
-      open.expire(reason);
+      open.transaction.abort(DqliteError.of(reason));
     } catch (error) {
+      if (error instanceof SessionBug) {
+        this.discard(error);
+        return;
+      }
       // SQLite could not roll back. Closing the SQL connection does it, too.
       errorOf(error, open, this.shared.engine);
       this.#dropDatabase()?.close();

@@ -1,3 +1,4 @@
+import type { SessionBug } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -39,6 +40,11 @@ export interface SharedDependencies {
   readonly onSlowStatement: (statement: SlowStatement) => void;
   /** Called for a table that was dropped without the actions of foreign keys, because a tool rebuilds it. */
   readonly onTableRebuilt?: (database: string, table: string) => void;
+  /**
+   * Called before a session is discarded because of a bug. Without this function the bug ends the
+   * process like any other, so that no test can overlook it.
+   */
+  readonly onSessionBug?: (bug: SessionBug, database: string | undefined) => void;
   readonly onAudit?: (event: AuditEvent) => void;
   /** The identity of a user for whom another server speaks. Without this function it may do everything. */
   readonly identify?: (user: string) => Identity;
@@ -71,6 +77,7 @@ export class Shared {
   readonly sqlThreads: SqlThreads | undefined;
   readonly onSlowStatement: (statement: SlowStatement) => void;
   readonly onTableRebuilt: SharedDependencies['onTableRebuilt'];
+  readonly onSessionBug: NonNullable<SharedDependencies['onSessionBug']>;
   readonly onAudit: ((event: AuditEvent) => void) | undefined;
   readonly identify: (user: string) => Identity;
   readonly identifyGrant: SharedDependencies['identifyGrant'];
@@ -100,6 +107,7 @@ export class Shared {
     this.sqlThreads = deps.sqlThreads;
     this.onSlowStatement = deps.onSlowStatement;
     this.onTableRebuilt = deps.onTableRebuilt;
+    this.onSessionBug = deps.onSessionBug ?? rethrow;
     this.onAudit = deps.onAudit;
     this.logIn = deps.logIn;
     this.identifyGrant = deps.identifyGrant;
@@ -153,4 +161,8 @@ export class Shared {
   useOf(replica: Replica): DatabaseUse {
     return this.databaseOf(replica).use;
   }
+}
+
+function rethrow(bug: SessionBug): never {
+  throw bug;
 }

@@ -27,7 +27,7 @@ export class TransactionWatch {
 
   /** A request was answered. */
   answered(open: OpenDatabase): void {
-    if (!open.inTransaction) return;
+    if (!open.transaction.isOpen) return;
     const { clock, limits } = this.#deps;
     this.#idleSince = clock.now();
     if (this.#timer === undefined) this.#check(open, limits.idleTransactionTimeoutMs);
@@ -51,7 +51,7 @@ export class TransactionWatch {
       this.#timer = undefined;
       // An operator may have changed the limit meanwhile.
       const { idleTransactionTimeoutMs: timeoutMs } = limits;
-      if (!open.inTransaction || timeoutMs === 0) return;
+      if (!open.transaction.isOpen || timeoutMs === 0) return;
       const leftMs = task.busy ? timeoutMs : this.#idleSince + timeoutMs - clock.now();
       if (leftMs > 0) this.#check(open, leftMs);
       else expire(open);

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
+import { conflictCode } from '../../base/error-table.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
@@ -11,9 +12,6 @@ import type { LeaderWatch } from '../waiting/leader-watch.ts';
 import type { Steps, Task } from '../waiting/task.ts';
 import { waitForTurn } from '../waiting/waits.ts';
 import type { WriteLock, WriteLocks } from './write-lock.ts';
-
-/** SQLITE_BUSY_SNAPSHOT */
-const busySnapshot = 517;
 
 /** The dependencies of `WriteAccess`. */
 export interface WriteAccessDependencies {
@@ -34,7 +32,6 @@ export class WriteAccess {
   readonly #deps: WriteAccessDependencies;
   readonly #lock: WriteLock;
   #holdsLock = false;
-  #keepsToEnd = false;
 
   constructor(deps: WriteAccessDependencies) {
     this.#deps = deps;
@@ -43,6 +40,12 @@ export class WriteAccess {
 
   get holdsLock(): boolean {
     return this.#holdsLock;
+  }
+
+  /** `take` would return at once. */
+  get isFree(): boolean {
+    const { machine } = this.#deps;
+    return !machine.transferring && !machine.refusesWrites && this.#lock.isFree;
   }
 
   /** Takes the write lock if nothing is in the way, as for nearly all writes. When false, call `take`. */
@@ -55,7 +58,7 @@ export class WriteAccess {
   }
 
   /**
-   * Takes the write lock, and waits for it if necessary. The session keeps it until `keepLock(false)`.
+   * Takes the write lock, and waits for it if necessary. The session keeps it until `release`.
    * @throws DqliteError `busy`, `notLeader`, `diskFull`, `tooManyDatabases`, `mayOnlyRead`
    */
   *take(): Steps {
@@ -63,17 +66,11 @@ export class WriteAccess {
     connection.checkWrites();
     // During a handover the write waits: the next leader may accept it.
     if (!machine.transferring) this.#refuseUnwelcome();
-    const inTransaction = this.#holdsLock;
-    if (!inTransaction && !this.#lock.tryTake()) yield* this.#waitForLock();
+    if (!this.#holdsLock && !this.#lock.tryTake()) yield* this.#waitForLock();
     this.#holdsLock = true;
     if (!machine.transferring && !machine.refusesWrites) return;
-    try {
-      yield* this.untilHandedOver();
-      this.#refuseUnwelcome();
-    } catch (error) {
-      this.keepLock(inTransaction);
-      throw error;
-    }
+    yield* this.untilHandedOver();
+    this.#refuseUnwelcome();
   }
 
   /**
@@ -108,28 +105,18 @@ export class WriteAccess {
     }
   }
 
-  /** After each statement: the session keeps the lock as long as SQLite's own lock, to the end of a transaction. */
-  settle(): void {
-    const { connection } = this.#deps;
-    this.keepLock(connection.writing || (this.#keepsToEnd && !connection.autocommit));
+  /** The session needs the lock between statements. SQLite may have taken its own lock unasked: PRAGMA optimize does. */
+  keep(): void {
+    if (this.#holdsLock) return;
+    this.#holdsLock = true;
+    this.#lock.seize();
   }
 
-  /** The open transaction keeps the lock to its end, also when it writes nothing. */
-  keepToEnd(): void {
-    this.#keepsToEnd = true;
-  }
-
-  /** A transaction on an SQL thread has not written so far, so others may. */
-  yieldUnwritten(): void {
-    if (!this.#keepsToEnd) this.keepLock(false);
-  }
-
-  keepLock(keep: boolean): void {
-    if (this.#holdsLock === keep) return;
-    this.#holdsLock = keep;
-    this.#keepsToEnd = false;
-    if (keep) this.#lock.seize();
-    else this.#lock.release();
+  /** Gives up the lock, if the session holds it. The next writer in the queue runs before this returns. */
+  release(): void {
+    if (!this.#holdsLock) return;
+    this.#holdsLock = false;
+    this.#lock.release();
   }
 
   /**
@@ -190,13 +177,12 @@ export class WriteAccess {
   }
 
   /**
-   * A transaction that sees `version` is about to write, and has the lock. Releases the lock when others have written since.
-   * @throws SQLite's "database is locked", then
+   * A transaction that sees `version` is about to write, and has the lock.
+   * @throws SQLite's "database is locked" when others have written since
    */
   checkUnchanged(version: Connection['version']): void {
     const { connection, replica } = this.#deps;
     if (version === undefined || version === replica.database.head) return;
-    this.keepLock(false);
     connection.setCounts({ ...connection.counts(), changes: 0n });
     throw lockedSnapshot();
   }
@@ -204,5 +190,5 @@ export class WriteAccess {
 
 /** Others have written since the transaction began. */
 export function lockedSnapshot(): DqliteError {
-  return DqliteError.fromSqlite(busySnapshot, 'database is locked');
+  return DqliteError.fromSqlite(conflictCode, 'database is locked');
 }

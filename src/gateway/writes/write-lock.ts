@@ -39,9 +39,14 @@ export class WriteLock {
     return this.#held;
   }
 
-  /** Takes the lock if it is free and no session waits for it. */
+  /** No session holds the lock or waits for it, and the database has room for another transaction. */
+  get isFree(): boolean {
+    return !this.#held && this.#queue.size === 0 && this.#replica.hasCapacity;
+  }
+
+  /** Takes the lock if it is free. */
   tryTake(): boolean {
-    if (this.#held || this.#queue.size > 0 || !this.#replica.hasCapacity) return false;
+    if (!this.isFree) return false;
     this.#held = true;
     return true;
   }

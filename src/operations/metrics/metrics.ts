@@ -33,6 +33,12 @@ const requestMetrics: readonly Metric[] = [
       [...requests.failures].map(([error, value]) => ({ labels: { error }, value })),
   },
   {
+    name: 'dqlited_session_failures_total',
+    type: 'counter',
+    help: 'Sessions that the server has closed because of an internal error. Each one is a bug, and the log has its details',
+    read: ({ requests }) => [{ value: requests.failures.get('sessionFailed') ?? 0 }],
+  },
+  {
     name: 'dqlited_audit_events_total',
     type: 'counter',
     help: 'Events of the audit trail',

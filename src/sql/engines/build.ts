@@ -21,6 +21,7 @@ export const apiNames = [
   'sqlite3_set_authorizer',
   'sqlite3_progress_handler',
   'sqlite3_get_autocommit',
+  'sqlite3_txn_state',
   'sqlite3_db_status',
   'sqlite3_prepare_v3',
   'sqlite3_step',

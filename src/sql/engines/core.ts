@@ -9,7 +9,7 @@ import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
 import type { PragmaAnswer } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
-import type { Connection, Statement, StopCheck } from '../engine.ts';
+import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
@@ -32,6 +32,9 @@ const confinedBytes = 4096;
 const confinedPatternBytes = 100;
 /** SQLITE_DBSTATUS_DEFERRED_FKS */
 const deferredForeignKeys = 10;
+
+/** The results of `sqlite3_txn_state`. */
+const transactionStates = ['none', 'read', 'write'] as const;
 
 /** What SQLite did when it failed. */
 export type Doing = 'compile' | 'run';
@@ -99,6 +102,7 @@ export class SqliteCore {
   readonly stepsPerCheck: number;
   readonly #makeConnection: MakeConnection;
   readonly #valueBytes: number;
+  /** "main", which is also the name of the schema. */
   readonly #fileName: number;
   /** The address of two pointers into which C functions write their results. */
   readonly #results: number;
@@ -197,6 +201,17 @@ export class SqliteCore {
     const { api } = this.build;
     const { pointer } = connection;
     api.sqlite3_set_authorizer(pointer, this.#callbacks.authorize, pointer);
+  }
+
+  /** Makes SQLite compile each statement of a connection again before its next run. Setting the authorizer has that effect. */
+  expireStatements({ pointer }: CoreConnection): void {
+    this.build.api.sqlite3_set_authorizer(pointer, this.#callbacks.authorize, pointer);
+  }
+
+  /** See `Connection.transactionState`. */
+  transactionState(connection: number, of: 'main' | 'any'): SqliteTransactionState {
+    const schema = of === 'main' ? this.#fileName : 0;
+    return transactionStates[this.build.api.sqlite3_txn_state(connection, schema)] ?? 'none';
   }
 
   /** Whether the running statement has to stop. See `StopCheck`. */
@@ -422,7 +437,11 @@ export class SqliteCore {
 
   /** SQLite also asks when a statement has done everything. Then its changes would stay in the transaction, but it would fail. */
   #canStop(connection: number): boolean {
-    if (this.#compiling) return true;
+    return this.#compiling || this.isRunning(connection);
+  }
+
+  /** Whether a statement of this `sqlite3 *` has begun and not ended. */
+  isRunning(connection: number): boolean {
     const { api } = this.build;
     let statement = api.sqlite3_next_stmt(connection, 0);
     while (statement !== 0 && api.sqlite3_stmt_busy(statement) === 0) {

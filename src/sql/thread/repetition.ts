@@ -3,9 +3,9 @@ import { ParameterCursor } from '../../protocol/parameters.ts';
 import { RowDigest, type SeenRows } from '../../protocol/row-digest.ts';
 import { type RowFormat, RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
-import type { Connection, Counts, Statement } from '../engine.ts';
+import { type Connection, type Counts, isWrite, type Statement } from '../engine.ts';
 import { Savepoint } from '../savepoint.ts';
-import { isDeterministic } from '../sqlite-failures.ts';
+import { exceedsConfinement, isDeterministic } from '../sqlite-failures.ts';
 import type { RepeatedText } from './messages.ts';
 
 /*
@@ -52,10 +52,14 @@ export function repeatStatement(
     // The failure may have been the compiler's, so the compiler has to see the text again.
     run(connection, text, format, digest, outcome.failure === undefined ? kept : noneKept);
   } catch (error) {
-    if (!isDeterministic(error)) throw error;
+    if (!(error instanceof DqliteError) || !isDeterministic(error)) throw error;
+    if (connection.confined && exceedsConfinement(error)) throw error;
     failure = error.message;
   }
   if (failure !== outcome.failure) throw differs('another error');
+  // RAISE(ABORT) and RAISE(ROLLBACK) can have the same text. The rest must not replay in autocommit.
+  if (connection.autocommit) throw differs('a rollback');
+  connection.checkTransaction('local');
   if (outcome.rows !== undefined) compareRows(digest, outcome.rows);
   if (outcome.counts === undefined) return drift;
   const counts = connection.counts();
@@ -112,7 +116,7 @@ function run(
     // `compileBound` would free a kept statement when binding fails.
     new ParameterCursor(text).bind(statement, statement.parameterCount, true);
     // As on the main thread, because a savepoint makes FTS5 write what it has collected.
-    if (statement.columnCount > 0 && !statement.readOnly) new Savepoint(connection).run(step);
+    if (statement.columnCount > 0 && isWrite(statement)) new Savepoint(connection).run(step);
     else step();
   } finally {
     kept.giveBack(statement);

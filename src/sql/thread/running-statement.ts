@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts';
+import { assertSession } from '../../base/assert.ts';
 import { DqliteError } from '../../base/errors.ts';
 import type { RowWriter } from '../../protocol/row-writer.ts';
 import type { Writer } from '../../protocol/words.ts';
@@ -40,7 +40,7 @@ export function sendSlice(
   post: (message: FromSqlThread) => void,
 ): 'part' | 'done' {
   const { job, rows, writer } = running;
-  assert(rows !== undefined, 'only the rows of queries are sent');
+  assertSession(rows !== undefined, 'only the rows of queries are sent');
   let end: 'part' | 'done' = 'part';
   let rowCount = 0;
   let complete = 0;

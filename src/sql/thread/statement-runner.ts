@@ -1,11 +1,20 @@
-import { DqliteError } from '../../base/errors.ts';
+import { SessionBug } from '../../base/assert.ts';
+import { DqliteError, errorTable } from '../../base/errors.ts';
+import { transactionControlOf } from '../../base/sql-kinds.ts';
 import { RowWriter } from '../../protocol/row-writer.ts';
 import { Writer } from '../../protocol/words.ts';
 import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 import type { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { DatabaseView, type ThreadStore } from '../../vfs/versions/database-view.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
-import type { Connection, Counts, Engine, InSteps, Statement } from '../engine.ts';
+import {
+  type Connection,
+  type Counts,
+  type Engine,
+  type InSteps,
+  isWrite,
+  type Statement,
+} from '../engine.ts';
 import { detailsOf } from '../remote-statement.ts';
 import { Savepoint } from '../savepoint.ts';
 import { isFailedConstraint } from '../sqlite-failures.ts';
@@ -51,6 +60,8 @@ export class StatementRunner {
   #takenBefore = 0;
   /** The earlier statement of the transaction that runs again at the moment. */
   #repeating: RepeatedText | undefined;
+  /** An assertion has failed, and may have left a connection in any state. No other session gets this thread. */
+  #isTainted = false;
 
   constructor(deps: StatementRunnerDependencies) {
     this.#deps = deps;
@@ -93,7 +104,7 @@ export class StatementRunner {
     }
   }
 
-  /** Runs the statements that follow in the text, up to the end of the transaction. */
+  /** Runs the statements that follow in the text, as long as they belong to the transaction. */
   #goOn(first: RunningStatement): RunningStatement {
     const { job, used } = first;
     const { connection } = used;
@@ -101,6 +112,8 @@ export class StatementRunner {
     for (let count = 1; count < statementsTogether && !connection.autocommit; count++) {
       const { taken } = last;
       if (isBlankFrom(job.sql, taken.sql)) break;
+      // The session has to see how each statement ends that controls the transaction.
+      if (transactionControlOf(job.sql, taken.sql) !== undefined) break;
       last.statement.finalize();
       last = this.#start({ ...job, counts: connection.counts() }, used, taken);
     }
@@ -128,10 +141,7 @@ export class StatementRunner {
     try {
       run();
     } catch (error) {
-      const { broken } = this.#deps.engine;
-      const expected = error instanceof DqliteError;
-      if (!expected && !broken) throw error;
-      const failure = expected ? error : DqliteError.of('engineRestarted');
+      const failure = this.#failureOf(error);
       const counts = this.#failedCounts;
       this.#failedCounts = undefined;
       const differsIn = failure.code === 'notRepeated' ? (this.#repeating?.table ?? '') : undefined;
@@ -147,6 +157,16 @@ export class StatementRunner {
     }
   }
 
+  /** @throws an error that nobody expects, which ends the thread */
+  #failureOf(error: unknown): DqliteError {
+    if (error instanceof DqliteError) return error;
+    if (this.#deps.engine.broken) return DqliteError.of('engineRestarted');
+    if (!(error instanceof SessionBug)) throw error;
+    // The main thread throws the bug again, and discards the session.
+    this.#isTainted = true;
+    return DqliteError.restored('sessionFailed', errorTable.sessionFailed.wire, error.message);
+  }
+
   #reasonOf({ code, wire, message, position }: DqliteError): Reason {
     return { code, wire, message, position, taken: this.#takenBefore };
   }
@@ -154,13 +174,13 @@ export class StatementRunner {
   /** What a statement has left behind. */
   #left(): Ended {
     const { engine } = this.#deps;
-    const transaction = this.#transaction;
+    const transaction = this.#isTainted ? undefined : this.#transaction;
     return {
       open: transaction !== undefined,
       hasVersion: transaction?.connection.version !== undefined,
       writing: transaction?.connection.writing === true,
       settings: engine.broken ? undefined : transaction?.connection.settings,
-      spent: engine.broken || engine.memoryBytes > keptMemoryBytes,
+      spent: this.#isTainted || engine.broken || engine.memoryBytes > keptMemoryBytes,
     };
   }
 
@@ -264,6 +284,7 @@ export class StatementRunner {
     if (goesOn && running?.job.kind === 'write')
       this.#keptInsert.offer(running.statement, running.job.sql);
     else running?.statement.finalize();
+    used.connection.checkTransaction(goesOn ? 'local' : 'none');
     if (used.isReader || goesOn) return;
     this.#transaction = undefined;
     discard(used);
@@ -325,7 +346,7 @@ function startStatement(
   const run = () => firstStep(job, used, compiled, post);
   try {
     if (job.rows && !isBlankFrom(job.sql, taken.sql)) throw DqliteError.of('statementTail');
-    const undoable = !connection.autocommit && statement.columnCount > 0 && !statement.readOnly;
+    const undoable = !connection.autocommit && statement.columnCount > 0 && isWrite(statement);
     return undoable ? new Savepoint(connection).run(run) : run();
   } catch (error) {
     if (job.kind === 'write' && isFailedConstraint(error) && connection.autocommit) {

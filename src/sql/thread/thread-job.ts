@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts';
+import { assertSession } from '../../base/assert.ts';
 import type { ErrorName } from '../../base/errors.ts';
 import type { Instant } from '../../base/ids.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -96,7 +96,7 @@ export class ThreadJob implements ThreadStatement {
   }
 
   next(statement: LongStatement): void {
-    assert(!this.unfinished, 'a statement never gets the messages of the one before');
+    assertSession(!this.unfinished, 'a statement never gets the messages of the one before');
     this.#pin(statement);
     Atomics.store(this.stop, 0, 0);
     this.stoppedBy = undefined;

@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.ts';
+import { assert, assertSession } from '../../base/assert.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { LostPageError, PageFault } from '../backing/page-source.ts';
 import { changeCounterAt, presentToSqlite } from '../page-one.ts';
@@ -96,6 +96,10 @@ export class MainFile {
     if (touched !== undefined) this.#dropsCache = true;
   }
 
+  get isConcurrent(): boolean {
+    return this.#isConcurrent;
+  }
+
   /** Undefined: no concurrent transaction is open. */
   get concurrent(): Concurrent | undefined {
     if (!this.#isConcurrent) return undefined;
@@ -104,7 +108,7 @@ export class MainFile {
 
   /** The next transaction is concurrent, and notes the pages that it touches. */
   beginConcurrent(): void {
-    assert(this.idle, 'no transaction is open');
+    assertSession(this.idle, 'no transaction is open');
     this.#isConcurrent = true;
     this.notePages(new TouchedPages());
   }

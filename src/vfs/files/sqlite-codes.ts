@@ -1,3 +1,5 @@
+import { conflictCode } from '../../base/error-table.ts';
+
 // Constants of SQLite's C interface that the VFS uses (https://www.sqlite.org/rescode.html).
 
 /** Result codes and extended result codes. */
@@ -16,7 +18,7 @@ export const resultCode = {
   row: 100,
   done: 101,
   ioErrorRead: 266,
-  busySnapshot: 517,
+  busySnapshot: conflictCode,
   shortRead: 522,
   ioErrorWrite: 778,
   /** A code of dqlite: IOERR | 40 << 8. */

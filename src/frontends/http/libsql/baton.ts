@@ -2,13 +2,14 @@ import { createHash } from 'node:crypto';
 import { pragmaOf } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
 import { clientKey } from '../../../gateway/ports/access.ts';
+import { isFailedCommit } from '../../../sessions/failed-commit.ts';
 import type { Opening } from '../../../sessions/idle-sessions.ts';
 import { haveSameCounts, newState, type SessionState } from '../../../sessions/session-state.ts';
 import { sqlText } from '../body/values.ts';
 
 /*
  * A baton is `SERVER.SECRET`, its id, or `SERVER.SECRET.CONTENT`. With a content, every server can go on with the stream at any time.
- * The content is JSON in Base64: the format, the holder, three counts, the settings, and the stored SQL texts.
+ * The content is JSON in Base64: the format, the holder, three counts, the settings, the stored SQL texts, and the error of a COMMIT that has just failed.
  *
  * The content is not signed, because it holds no rights. The settings run as statements of the client that brings the baton, and that
  * client could send them itself. The holder only keeps a stream from being continued by mistake with another login or database.
@@ -45,7 +46,8 @@ export function packContent(opening: Opening, { state, texts }: BatonContent): s
     stored.push(entry);
   }
   const counts = [state.changes, state.totalChanges, state.lastInsertRowid].map(String);
-  const json = JSON.stringify([FORMAT, holderOf(opening), counts, state.settings, stored]);
+  const fields = [FORMAT, holderOf(opening), counts, state.settings, stored];
+  const json = JSON.stringify(state.failedCommit ? [...fields, state.failedCommit] : fields);
   const content = Buffer.from(json).toString('base64url');
   return content.length > MAX_CONTENT_LENGTH ? undefined : content;
 }
@@ -54,7 +56,7 @@ export function packContent(opening: Opening, { state, texts }: BatonContent): s
 export function unpackContent(opening: Opening, content: string): BatonContent | undefined {
   if (content.length > MAX_CONTENT_LENGTH) return undefined;
   try {
-    const [format, holder, counts, settings, texts] = JSON.parse(
+    const [format, holder, counts, settings, texts, failedCommit] = JSON.parse(
       Buffer.from(content, 'base64url').toString(),
     );
     if (format !== FORMAT || holder !== holderOf(opening) || !settings.every(isSetting))
@@ -66,9 +68,10 @@ export function unpackContent(opening: Opening, content: string): BatonContent |
       lastInsertRowid: count(2),
       irreplaceable: 0,
       settings,
+      ...(isFailedCommit(failedCommit) && { failedCommit }),
     };
     // Followers answer only streams with this very object.
-    const isNew = settings.length === 0 && haveSameCounts(state, newState);
+    const isNew = !state.failedCommit && settings.length === 0 && haveSameCounts(state, newState);
     return {
       state: isNew ? newState : state,
       texts: texts.map(([id, sql]: [unknown, string]) => [id, sqlText(sql)]),

@@ -73,7 +73,7 @@ export function failureAfterCommits(error: unknown, committed: number): HttpErro
 }
 
 function statusOf(code: string): number {
-  if (code === 'OUTCOME_UNKNOWN') return 500;
+  if (code === 'OUTCOME_UNKNOWN' || code === 'SQLITE_INTERNAL') return 500;
   if (refusals.has(code)) return 403;
   return passing.has(code) ? 503 : 400;
 }

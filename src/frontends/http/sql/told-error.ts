@@ -19,6 +19,7 @@ const codes = new Map<string, string>(
     wrongParameters: 'ARGS_INVALID',
     notLeader: 'NO_LEADER',
     notRepeated: 'TRANSACTION_LOST',
+    transactionAborted: 'TRANSACTION_LOST',
     transactionExpired: 'TRANSACTION_TIMEOUT',
   } satisfies { readonly [name in ErrorName]?: string }).map(([name, code]) => [
     errorTable[name as ErrorName].message,
