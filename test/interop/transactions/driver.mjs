@@ -1,0 +1,32 @@
+/**
+ * Calls `@libsql/client` as the lines on stdin say: driver.mjs PACKAGES SCHEME ADDRESS DATABASE
+ * See ../failed-transactions.test.ts for the commands.
+ */
+import { createRequire } from 'node:module';
+import { createInterface } from 'node:readline';
+
+const [packages, scheme, address, database] = process.argv.slice(2);
+const { createClient } = createRequire(`${packages}/`)('@libsql/client');
+const client = createClient({ url: `${scheme}://${address}/${database}/` });
+
+let transaction;
+const commands = {
+  begin: async () => {
+    transaction = await client.transaction('write');
+  },
+  read: (sql) => transaction.execute(sql),
+  write: (sql) => transaction.execute(sql),
+  commit: () => transaction.commit(),
+  rollback: () => transaction.rollback(),
+  alone: (sql) => client.execute(sql),
+};
+
+for await (const line of createInterface(process.stdin)) {
+  const [command, ...words] = line.split(' ');
+  const answer = await commands[command](words.join(' ')).then(
+    () => 'ok',
+    (error) => `error ${JSON.stringify(error.message)}`,
+  );
+  process.stdout.write(`${answer}\n`);
+}
+client.close();
