@@ -110,6 +110,8 @@ class World {
 export class Judge {
   /** More than one only after an unknown outcome. */
   #worlds: World[];
+  /** Sessions that have lost a transaction which their clients have not ended yet. */
+  readonly #aborted = new Set<string>();
 
   private constructor(world: World) {
     this.#worlds = [world];
@@ -130,13 +132,27 @@ export class Judge {
 
   /** @throws Mismatch when no history explains what the client was told */
   async hear(session: string, told: Told): Promise<void> {
+    const [first] = told.statements;
+    if (this.#aborted.has(session) && told.outcome === 'done' && first !== undefined) {
+      this.#aborted.delete(session);
+      if (first.sql === 'ROLLBACK') return;
+      if (!/^BEGIN/i.test(first.sql)) throw new Mismatch(`${first.sql} ran after an abort`);
+    }
+    if (told.outcome === 'lost' && this.inTransaction(session)) this.#aborted.add(session);
+    if (isBroken(told) && told.statements.some(mayEnd)) this.#aborted.delete(session);
     if (told.outcome === 'unknown') await this.#branch(session, told);
     else if (told.outcome !== 'lost') await this.#compare(session, told);
     if (!isBroken(told) && told.rollsBack !== true) return;
     for (const world of this.#worlds) await world.rollBack(session);
   }
 
+  /** The server has rolled back the transaction of this session, whose client has not ended it. */
+  isAborted(session: string): boolean {
+    return this.#aborted.has(session);
+  }
+
   async endSession(session: string): Promise<void> {
+    this.#aborted.delete(session);
     for (const world of this.#worlds) await world.endSession(session);
   }
 
@@ -172,6 +188,10 @@ export class Judge {
       }
     }
   }
+}
+
+function mayEnd({ sql }: Statement): boolean {
+  return /^(COMMIT|END|ROLLBACK$|RELEASE outer_one|ROLLBACK TO outer_one)/.test(sql);
 }
 
 /** A value as JSON, cut to a length that a person can read. */

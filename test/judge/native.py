@@ -7,10 +7,38 @@ settings and temporary tables of a connection cannot be copied.
 import itertools
 import json
 import os
+import re
 import shutil
 import sqlite3
 import sys
 import tempfile
+
+
+def rebuild(connection, table, column, definition):
+    """Gives a column another definition, which native SQLite can only do by making the table again.
+
+    The table's CREATE statement has one column in each line. No transaction may be open.
+    """
+    query = "SELECT sql FROM sqlite_schema WHERE tbl_name = ? AND sql IS NOT NULL ORDER BY type DESC"
+    create, *indexes = [sql for sql, in connection.execute(query, (table,))]
+    create = re.sub(rf"^{column}\b[^,\n]*", f"{column} {definition}", create, count=1, flags=re.M)
+    names = [name for name, in connection.execute("SELECT name FROM pragma_table_info(?)", (table,))]
+    names += [] if "WITHOUT ROWID" in create else ["rowid"]
+    rows = connection.execute(f"SELECT {', '.join(names)} FROM {table}").fetchall()
+    (foreign_keys,) = connection.execute("PRAGMA foreign_keys").fetchone()
+    connection.execute("PRAGMA foreign_keys = OFF")
+    connection.execute("BEGIN")
+    try:
+        for sql in (f"DROP TABLE {table}", create, *indexes):
+            connection.execute(sql)
+        places = ", ".join("?" * len(names))
+        connection.executemany(f"INSERT INTO {table} ({', '.join(names)}) VALUES ({places})", rows)
+        connection.execute("COMMIT")
+    finally:
+        if connection.in_transaction:
+            connection.execute("ROLLBACK")
+        connection.execute(f"PRAGMA foreign_keys = {foreign_keys}")
+    return []
 
 
 class World:
@@ -41,12 +69,18 @@ class World:
             self.connections[session] = self.connect()
         connection = self.connections[session]
         try:
-            answer = {"rows": connection.execute(sql, args).fetchall()}
+            if sql.startswith("REBUILD "):
+                answer = {"rows": rebuild(connection, *sql.split(" ", 3)[1:])}
+            else:
+                answer = {"rows": connection.execute(sql, args).fetchall()}
             counters = connection.execute("SELECT changes(), last_insert_rowid()").fetchall()
             answer["changes"], answer["lastId"] = counters[0]
         except sqlite3.Error as error:
             is_binding = str(error).startswith("Incorrect number of bindings")
             answer = {"error": "wrong parameters" if is_binding else str(error)}
+            if not connection.in_transaction:
+                # After a rollback, an R*Tree can leave the snapshot open until the next statement ends.
+                connection.execute("SELECT count(*) FROM sqlite_schema").fetchall()
         return {**answer, "inTransaction": connection.in_transaction}
 
     def fork(self):

@@ -1,4 +1,5 @@
 import { type Random, seededRandom } from '../../src/base/random.ts';
+import { type Doomed, doomedOf } from './doomed.ts';
 import { pick, plain, query, type Statement, Statements } from './statements.ts';
 
 /** Front ends whose session lasts for many requests. */
@@ -39,6 +40,8 @@ export interface Program {
   readonly clients: readonly FrontEndName[];
   readonly schema: readonly Statement[];
   readonly blocks: readonly Block[];
+  /** Runs before the block with this index. */
+  readonly doomed: Doomed & { readonly before: number };
   readonly content: readonly Statement[];
   /** False with FTS5: its own writes show in `last_insert_rowid()` and `changes()`, depending on when it empties its buffer. */
   readonly hasCounters: boolean;
@@ -48,7 +51,8 @@ const BLOCKS = 10;
 
 /** The same seed always gives the same program. */
 export function programOf(seed: number): Program {
-  const maker = new BlockMaker(seededRandom(Math.imul(seed, 0x9e3779b1)));
+  const random = seededRandom(Math.imul(seed, 0x9e3779b1));
+  const maker = new BlockMaker(random);
   const blocks = Array.from({ length: BLOCKS }, () => maker.block());
   const { schema, content, hasVirtualTables } = maker.statements;
   // Seeds run side by side on one cluster. In a row of seeds without faults, no lost session has an excuse.
@@ -56,6 +60,8 @@ export function programOf(seed: number): Program {
   return {
     clients: maker.clients,
     schema,
+    // The first two clients have sessions. The counters stay unchecked afterwards, so this comes late.
+    doomed: { ...doomedOf(random, random.int(0, 1)), before: random.int(BLOCKS - 3, BLOCKS - 1) },
     content,
     hasCounters: !hasVirtualTables,
     blocks: isCalm ? blocks : maker.disturbed(blocks),
@@ -107,6 +113,9 @@ class BlockMaker {
     const each = (statements: readonly Statement[]): Step[] =>
       statements.map((statement) => ({ client, statements: [statement] }));
     const isLibsql = name === 'pipeline' || name === 'cursor';
+    if (make.hasVirtualTables && this.#oneIn(4)) {
+      return this.#oneIn(2) ? each(make.alteration()) : this.#afterRollback(client);
+    }
     const roll = this.#random.int(0, 99);
     if (roll < 25) return each(this.#some(1, 4, () => make.any()));
     if (roll < 55) return [{ client, statements: this.#script() }];
@@ -135,6 +144,19 @@ class BlockMaker {
       own(this.#oneIn(2) ? make.entry() : make.read()),
       own(count),
       own(plain('COMMIT')),
+    ];
+  }
+
+  /** SQLite rolls back a transaction, another client writes, and the next transaction must see that. */
+  #afterRollback(client: number): Step[] {
+    const make = this.statements;
+    const own = (statement: Statement): Step => ({ client, statements: [statement] });
+    const begin = { sql: pick(this.#random, ['BEGIN', 'BEGIN CONCURRENT']), nativeSql: 'BEGIN' };
+    return [
+      own({ ...plain('PRAGMA query_only = OFF'), changesSession: true }),
+      ...make.rolledBackBoxes().map(own),
+      { client: this.#other(client), statements: [make.entry()] },
+      ...[begin, query('SELECT count(*) AS n FROM journal'), plain('COMMIT')].map(own),
     ];
   }
 

@@ -59,6 +59,13 @@ const tables = [
   'CREATE TABLE spans (id INTEGER PRIMARY KEY, depth, end)',
   "CREATE TRIGGER orphaned AFTER DELETE ON children BEGIN INSERT INTO journal (what) VALUES ('lost child ' || old.id); END",
   'CREATE TRIGGER deeper AFTER INSERT ON spans WHEN new.depth < 3 BEGIN INSERT INTO spans (depth) VALUES (new.depth + 1); END',
+  'CREATE TABLE claims (id INTEGER PRIMARY KEY, a UNIQUE ON CONFLICT ROLLBACK, b UNIQUE ON CONFLICT REPLACE, c NOT NULL ON CONFLICT FAIL)',
+  `CREATE TRIGGER raising BEFORE INSERT ON claims BEGIN SELECT CASE new.c
+    WHEN 'rollback' THEN RAISE(ROLLBACK, 'raised') WHEN 'abort' THEN RAISE(ABORT, 'raised')
+    WHEN 'fail' THEN RAISE(FAIL, 'raised') WHEN 'ignore' THEN RAISE(IGNORE) END; END`.replaceAll(
+    /\s+/g,
+    ' ',
+  ),
   "INSERT INTO parents VALUES (1, 'p1', 1, 0), (2, 'p2', 2, 0), (3, 'P3', 3, 0), (4, 'p4', 4, 0)",
   'INSERT INTO children (parent, n) VALUES (1, 1), (1, 2), (2, 3), (3, 4), (4, 5)',
 ];
@@ -69,6 +76,18 @@ const virtualTables = [
   'CREATE VIRTUAL TABLE boxes USING rtree_i32(id, low, high)',
   "INSERT INTO documents VALUES ('red tea'), ('green tea')",
 ];
+
+/** Tables for ALTER COLUMN. `rebuild` in native.py needs each column in a line of its own. */
+const alteredTables = [
+  'CREATE TABLE codes (\ncode TEXT,\nlabel TEXT,\nPRIMARY KEY (code)) WITHOUT ROWID',
+  'CREATE INDEX bylabel ON codes (label)',
+  'CREATE TABLE prices (\ncode TEXT REFERENCES codes ON DELETE CASCADE ON UPDATE CASCADE,\namount TEXT,\nunit\n)',
+  'CREATE UNIQUE INDEX byamount ON prices (amount)',
+  "INSERT INTO codes VALUES ('10', 'b'), ('9', 'A'), ('100', '5')",
+  "INSERT INTO prices (rowid, code, amount) VALUES (3, '9', '20'), (7, '10', '3')",
+];
+
+const conflictModes = ['ROLLBACK', 'ABORT', 'FAIL', 'IGNORE', 'REPLACE'];
 
 const switches = [
   'foreign_keys',
@@ -86,6 +105,7 @@ export const settingProbes = switches.map((name) => query(`PRAGMA ${name}`));
 /** Makes the random statements of one database. */
 export class Statements {
   readonly #random: Random;
+  /** Such a program also alters columns: both make the counters unpredictable. */
   readonly hasVirtualTables: boolean;
   #serial = 0;
 
@@ -96,24 +116,38 @@ export class Statements {
 
   /** Makes the database. */
   get schema(): Statement[] {
-    return [...tables, ...(this.hasVirtualTables ? virtualTables : [])].map(plain);
+    return [...tables, ...(this.hasVirtualTables ? [...virtualTables, ...alteredTables] : [])].map(
+      plain,
+    );
   }
 
   /** Queries that together show everything in the database. */
   get content(): Statement[] {
-    const names = ['parents', 'children', 'notes', 'tokens', 'journal', 'spans', 'sqlite_sequence'];
+    const names = [
+      'parents',
+      'children',
+      'notes',
+      'tokens',
+      'journal',
+      'spans',
+      'claims',
+      'sqlite_sequence',
+    ];
     return [
-      "SELECT type, name, sql FROM sqlite_schema WHERE name NOT GLOB 'documents_*' ORDER BY name",
+      "SELECT type, name, sql FROM sqlite_schema WHERE name NOT GLOB 'documents_*' AND name NOT IN ('codes', 'prices') ORDER BY name",
       ...[...names, ...(this.hasVirtualTables ? ['documents', 'boxes'] : [])].map(
         (name) => `SELECT rowid AS r, * FROM ${name} ORDER BY 1`,
       ),
       'PRAGMA user_version',
-    ].map((sql) => query(sql));
+    ]
+      .map((sql) => query(sql))
+      .concat(this.hasVirtualTables ? this.#checksOfAlteredTables() : []);
   }
 
   /** A statement of any kind but those that begin or end a transaction. */
   any(): Statement {
     const roll = this.#random.int(0, 99);
+    if (roll < 8) return this.conflicting();
     if (roll < 38) return this.write();
     if (roll < 66) return this.read();
     if (roll < 76) return this.setting();
@@ -171,6 +205,79 @@ export class Statements {
     );
   }
 
+  /** A write that probably violates a constraint, with any of the ways to resolve that. */
+  conflicting(): Statement {
+    const [id, n] = [this.#random.int(1, 5), this.#random.int(1, 3)];
+    const or = `OR ${pick(this.#random, conflictModes)}`;
+    const raised = pick(this.#random, ["'rollback'", "'abort'", "'fail'", "'ignore'", 'NULL']);
+    const unique = this.#serial++;
+    return this.#oneOf(
+      [
+        change(`INSERT ${or} INTO parents (name, n) VALUES ('new${unique}', 1), ('p${id}', 2)`),
+        change(
+          `INSERT ${or} INTO parents (id, name, n) VALUES (${id}, 'new${unique}', 1) RETURNING id`,
+        ),
+        change(`UPDATE ${or} parents SET n = n + 97 WHERE id = ${id}`),
+        change(`UPDATE ${or} parents SET name = 'p${n}' WHERE id = ${id}`),
+        change(`INSERT INTO parents (name, n) VALUES ('p${id}', 1) ON CONFLICT DO NOTHING`),
+        change(`INSERT INTO claims (a, b, c) VALUES (${id}, ${n}, 1)`),
+        change(`INSERT INTO claims (c) VALUES (${unique}), (${raised}), (${unique})`),
+      ],
+      [change(`INSERT ${or} INTO boxes VALUES (${100 + unique}, 1, 2), (${id}, ${n}, 9)`)],
+    );
+  }
+
+  /** Writes to an R*Tree, and then makes SQLite roll back the transaction. */
+  rolledBackBoxes(): Statement[] {
+    return [
+      plain('BEGIN'),
+      change(`INSERT INTO boxes VALUES (${100 + this.#serial++}, 1, 2)`),
+      change(
+        "INSERT OR ROLLBACK INTO parents (name, n) VALUES ('large', 100), (NULL, 1), ('same', 1), ('same', 1)",
+      ),
+    ];
+  }
+
+  /** Changes the definition of a column, and checks the database afterwards. No transaction may be open. */
+  alteration(): Statement[] {
+    const [table, column] = pick(this.#random, [
+      ['codes', 'code'],
+      ['codes', 'label'],
+      ['prices', 'amount'],
+      ['prices', 'unit'],
+    ] as const);
+    const definition = pick(this.#random, [
+      'INTEGER',
+      'TEXT',
+      'TEXT COLLATE NOCASE',
+      'NUMERIC NOT NULL',
+    ]);
+    const value = pick(this.#random, ["'7'", "'07'", "'k'", "'K'", "'3.0'"]);
+    return [
+      change(
+        `INSERT OR IGNORE INTO codes VALUES (${value}, ${pick(this.#random, [value, 'NULL'])})`,
+      ),
+      change(`INSERT OR IGNORE INTO prices (amount) VALUES (${value})`),
+      {
+        sql: `ALTER TABLE ${table} ALTER COLUMN ${column} TO ${column} ${definition}`,
+        nativeSql: `REBUILD ${table} ${column} ${definition}`,
+      },
+      ...this.#checksOfAlteredTables(),
+    ];
+  }
+
+  #checksOfAlteredTables(): Statement[] {
+    return [
+      'SELECT code, typeof(code) AS a, label, typeof(label) AS b FROM codes ORDER BY code',
+      'SELECT rowid AS r, code, amount, typeof(amount) AS a FROM prices ORDER BY 1',
+      ...['codes', 'prices'].flatMap((table) => [
+        `SELECT name, type FROM pragma_table_info('${table}') ORDER BY cid`,
+        `PRAGMA integrity_check(${table})`,
+      ]),
+      'PRAGMA foreign_key_check(prices)',
+    ].map((sql) => query(sql));
+  }
+
   /** A query that needs no write lock. */
   read(): Statement {
     const id = this.#random.int(1, 7);
@@ -197,6 +304,10 @@ export class Statements {
       [
         query("SELECT rowid AS id FROM documents WHERE documents MATCH 'tea' ORDER BY 1"),
         query('SELECT term, doc FROM words ORDER BY term'),
+        {
+          ...query('PRAGMA quick_check(documents)'),
+          nativeSql: "SELECT 'ok' FROM documents_config",
+        },
         query(`SELECT id FROM boxes WHERE high > ${10 * id} ORDER BY id`),
       ],
     );

@@ -1,6 +1,7 @@
 import { seededRandom } from '../../src/base/random.ts';
 import { NoAnswer, type SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
+import type { Doomed } from './doomed.ts';
 import { ClientPoolFrontEnd, ClientSessionFrontEnd } from './front-ends/client.ts';
 import { CommandLineFrontEnd } from './front-ends/command-line.ts';
 import { LibsqlFrontEnd } from './front-ends/libsql.ts';
@@ -89,7 +90,11 @@ export class Trial {
   async run(): Promise<void> {
     try {
       await this.#createSchema();
-      for (const block of this.#program.blocks) await this.#runBlock(block);
+      const { blocks, doomed } = this.#program;
+      for (const [at, block] of blocks.entries()) {
+        if (at === doomed.before) await this.#runDoomed(doomed);
+        await this.#runBlock(block);
+      }
       await this.#checkContent();
     } finally {
       for (const { frontEnd } of this.#clients) await frontEnd.endSession();
@@ -139,6 +144,7 @@ export class Trial {
       return disturbance;
     });
     await disturbance;
+    if (told.some(isBroken)) await this.#recover(client);
     const isInDoubt = told.some(({ outcome }) => outcome === 'unknown');
     // A session that goes on after an unknown outcome must still have its settings.
     if (isInDoubt && client.frontEnd.hasSession) await this.#ask(client, settingProbes);
@@ -151,6 +157,87 @@ export class Trial {
     return false;
   }
 
+  /** After a lost statement the client first ignores the error, and then rolls back whatever is left. */
+  async #recover(client: Client): Promise<void> {
+    const { frontEnd, label } = client;
+    if (frontEnd.hasSession && this.#judge.isAborted(label)) {
+      await this.#ask(client, [plain("INSERT INTO journal (what) VALUES ('must not be stored')")]);
+    }
+    if (!frontEnd.hasSession) return;
+    // Whether a lost text had reached its BEGIN is unknown, and so is the answer to this.
+    const told = await this.#send(client, [plain('ROLLBACK')]);
+    if (!frontEnd.hasSession) await this.#noteEnd(client);
+    else if (this.#judge.isAborted(label)) await this.#judge.hear(label, told[0] as Told);
+  }
+
+  async #runDoomed({ client: at, ending, failing, opening, rival }: Doomed): Promise<void> {
+    const client = this.#clients[at] as Client;
+    const isWritable = await this.#runStep({
+      client: at,
+      statements: [plain('PRAGMA query_only = OFF')],
+    });
+    if (!isWritable) return;
+    client.knowsCounters = false;
+    let conflict: string | undefined;
+    /** False: a fault has got in the way. @throws Mismatch */
+    const expect = async (statements: readonly Statement[], fails: boolean): Promise<boolean> => {
+      for (const statement of statements) {
+        const [told] = await this.#send(client, [statement]);
+        if (told === undefined || isBroken(told) || !client.frontEnd.hasSession) return false;
+        if (fails && told.error?.includes('database is locked')) conflict ??= told.error;
+        const isRight = fails
+          ? told.outcome === 'failed' && told.error === conflict
+          : told.outcome === 'done';
+        if (isRight) continue;
+        const expected = fails ? 'the conflict' : 'success';
+        throw new Mismatch(`${statement.sql}: told ${told.error ?? 'success'}, not ${expected}`);
+      }
+      return true;
+    };
+    const isWhole =
+      (await expect(opening, false)) &&
+      (await this.#tryToCommit(rival)) &&
+      (await expect(failing, true)) &&
+      (await expect(ending ?? [], false));
+    if (!isWhole || ending === undefined) {
+      await client.frontEnd.endSession();
+      await this.#noteEnd(client);
+    }
+    if (!isWhole) await this.#withWriteLock((connection) => connection.exec(rival.sql));
+    await this.#judge.hear('rival', { statements: [rival], outcome: 'done' });
+    await this.#judge.endSession('rival');
+    await this.#checkContent();
+  }
+
+  /** False when the outcome is uncertain, or the transaction of the client has moved and holds the lock. */
+  async #tryToCommit({ sql }: Statement): Promise<boolean> {
+    const connection = await this.#court.servers.connect(this.#database);
+    this.transcript.push('-- another client', `${sql};`);
+    try {
+      await connection.exec(sql);
+      return true;
+    } catch (error) {
+      if (error instanceof WireFailure || error instanceof NoAnswer) return false;
+      throw error;
+    } finally {
+      connection.close();
+    }
+  }
+
+  /** Sends statements without judging the answers. */
+  async #send(
+    client: Client,
+    statements: readonly Statement[],
+    underWay = async () => {},
+  ): Promise<Told[]> {
+    const { frontEnd, label } = client;
+    client.askedAt = performance.now();
+    this.#notes = [];
+    const told = await frontEnd.send(statements, underWay);
+    this.transcript.push(`-- ${[label, ...this.#notes].join(', ')}`, ...told.flatMap(linesOf));
+    return told;
+  }
+
   async #ask(
     client: Client,
     statements: readonly Statement[],
@@ -159,10 +246,7 @@ export class Trial {
     const { frontEnd, label, name } = client;
     if (!frontEnd.hasSession) client.sessionBeganAt = client.askedAt = performance.now();
     const silentSince = client.askedAt;
-    client.askedAt = performance.now();
-    this.#notes = [];
-    const told = await frontEnd.send(statements, underWay);
-    this.transcript.push(`-- ${[label, ...this.#notes].join(', ')}`, ...told.flatMap(linesOf));
+    const told = await this.#send(client, statements, underWay);
     for (const one of told) {
       this.#court.count(name, one.outcome, one.statements.length);
       await this.#judge.hear(label, client.knowsCounters ? one : withoutIds(one));
