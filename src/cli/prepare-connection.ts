@@ -35,7 +35,9 @@ async function dialWith(files: TlsFiles | undefined, required: boolean): Promise
     import('../security/tls/credentials.ts'),
     import('../security/tls/tls-dialer.ts'),
   ]);
-  return new TlsDialer(await readCredentials(files), { required }).dial;
+  // Commands such as `watch` and the shell may run for longer than a certificate is valid.
+  const credentials = { ...(await readCredentials(files)), files };
+  return new TlsDialer(credentials, { required }).dial;
 }
 
 async function readable(files: TlsFiles | undefined): Promise<TlsFiles | undefined> {

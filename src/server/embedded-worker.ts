@@ -69,7 +69,8 @@ function refuseUnknown(settings: FlagTexts): void {
 
 async function certificates(config: Config) {
   const files = tlsFilesOf(config);
-  return files && readCredentials(files);
+  // With the paths, the application's clients follow a rotation as the server does.
+  return files && { ...(await readCredentials(files)), files };
 }
 
 /** Sends the lines of the log to the application. */

@@ -1,5 +1,6 @@
 import { ClientError } from './errors.ts';
 import type { ConnectOptions, TlsOptions } from './options.ts';
+import { readTlsFiles } from './tls.ts';
 
 const FORM = 'dqlite://HOST:PORT,HOST:PORT/DATABASE';
 
@@ -61,12 +62,12 @@ function positive(text: string): number | undefined {
 
 /** Reads the files that `dqlited cert` makes. A client with a password needs only the first. */
 function credentialsIn(directory: string): TlsOptions {
-  const { existsSync, readFileSync } = process.getBuiltinModule('node:fs');
-  const textOf = (name: string): string => readFileSync(`${directory}/${name}`, 'utf8');
+  const { existsSync } = process.getBuiltinModule('node:fs');
+  // The program may change its working directory before the files are read again.
+  const pathOf = (name: string): string => process.getBuiltinModule('node:path').resolve(directory, name);
+  const own = { cert: pathOf('tls.crt'), key: pathOf('tls.key') };
   try {
-    const ca = textOf('ca.crt');
-    if (!existsSync(`${directory}/tls.crt`)) return { ca };
-    return { ca, cert: textOf('tls.crt'), key: textOf('tls.key') };
+    return readTlsFiles({ ca: [pathOf('ca.crt')], ...(existsSync(own.cert) && own) });
   } catch (cause) {
     throw new ClientError(
       'misuse',

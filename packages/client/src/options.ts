@@ -55,6 +55,18 @@ export interface TlsOptions {
   /** The certificate of this client, and its key. `dqlited` needs them, unless its users have passwords. */
   readonly cert?: string;
   readonly key?: string;
+  /**
+   * The files from which the texts were read. Each new connection reads them again.
+   * @internal
+   */
+  readonly files?: TlsPaths;
+}
+
+/** The paths of the files with the texts of `TlsOptions`. */
+export interface TlsPaths {
+  readonly ca: readonly string[];
+  readonly cert?: string;
+  readonly key?: string;
 }
 
 /** The events of a `Database`. */

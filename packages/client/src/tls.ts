@@ -1,8 +1,9 @@
 import type { X509Certificate } from 'node:crypto';
 import type { SecureContext } from 'node:tls';
 import type { Endpoint } from '../../../src/base/address.ts';
+import { textOfFile } from '../../../src/base/text-file.ts';
 import { ClientError } from './errors.ts';
-import type { TlsOptions } from './options.ts';
+import type { TlsOptions, TlsPaths } from './options.ts';
 import type { Dial } from './socket.ts';
 
 /** Loaded with the first TLS connection, because it takes time and memory. */
@@ -31,19 +32,12 @@ export function dialWithTls(
   options: TlsOptions,
   { protocol }: TlsDialSettings = {},
 ): Dial {
-  const { tls, crypto } = load();
-  const { ca, cert, key } = options;
-  let secureContext: SecureContext;
-  let commonName: string | undefined;
-  try {
-    secureContext = tls.createSecureContext({ ca: [ca].flat(), cert, key, minVersion: 'TLSv1.2' });
-    commonName = cert === undefined ? undefined : firstDnsName(new crypto.X509Certificate(cert));
-  } catch (error) {
-    const message = `TLS cannot use the certificate or the key: ${(error as Error).message}`;
-    throw new ClientError('misuse', message, { cause: error });
-  }
+  const { tls } = load();
+  let credentials = credentialsOf(options);
   // TLS reads the socket by itself.
   return (endpoint, { onread: _, ...tcpOptions }) => {
+    credentials = renewed(credentials);
+    const { commonName, secureContext } = credentials;
     const names = [commonName, hostOf(endpoint)].filter((name) => name !== undefined);
     const servername = names.find((name) => /[^\d.:]/.test(name) && !name.includes(':'));
     return tls.connect({
@@ -59,6 +53,56 @@ export function dialWithTls(
       },
     });
   };
+}
+
+/** Reads the texts for `dialWithTls`, which will then follow changes of the files. */
+export function readTlsFiles(files: TlsPaths): TlsOptions {
+  const { readFileSync } = process.getBuiltinModule('node:fs');
+  const textOf = (path: string): string => textOfFile(readFileSync(path));
+  const ca = files.ca.map(textOf).join('\n');
+  if (files.cert === undefined || files.key === undefined) return { ca, files };
+  return { ca, cert: textOf(files.cert), key: textOf(files.key), files };
+}
+
+/** Options in the form in which connections use them. */
+interface Credentials {
+  readonly options: TlsOptions;
+  readonly secureContext: SecureContext;
+  readonly commonName: string | undefined;
+}
+
+/** @throws ClientError `misuse` when certificate or key cannot be used */
+function credentialsOf(options: TlsOptions): Credentials {
+  const { tls, crypto } = load();
+  const { ca, cert, key } = options;
+  try {
+    return {
+      options,
+      secureContext: tls.createSecureContext({ ca: [ca].flat(), cert, key, minVersion: 'TLSv1.2' }),
+      commonName: cert === undefined ? undefined : firstDnsName(new crypto.X509Certificate(cert)),
+    };
+  } catch (error) {
+    const message = `TLS cannot use the certificate or the key: ${(error as Error).message}`;
+    throw new ClientError('misuse', message, { cause: error });
+  }
+}
+
+/**
+ * The credentials that are in the files now. While the files are being replaced they may be
+ * missing, incomplete or mismatched, and then the previous credentials stay in use.
+ */
+function renewed(previous: Credentials): Credentials {
+  const { ca, cert, files, key } = previous.options;
+  if (files === undefined) return previous;
+  try {
+    const now = readTlsFiles(files);
+    const isSame = now.ca === ca && now.cert === cert && now.key === key;
+    // OpenSSL takes a text without a certificate for an empty list of CAs.
+    const hasAuthority = String(now.ca).includes('-----END CERTIFICATE-----');
+    return isSame || !hasAuthority || now.key === '' ? previous : credentialsOf(now);
+  } catch {
+    return previous;
+  }
 }
 
 /** The first DNS name of a certificate. */

@@ -1,0 +1,36 @@
+import { rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import t from 'tap';
+import { connect } from '../../packages/client/src/index.ts';
+import { TestAuthority } from '../support/certificates.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { until } from '../support/until.ts';
+
+t.test('a running client follows a change of the CA in its directory', async (t) => {
+  const folder = await temporaryDirectory(t);
+  const old = await TestAuthority.create(folder);
+  const { flags } = await old.issue('server', true);
+  const { files } = await old.issue('client', false);
+  const daemon = await startDaemon({ directory: join(folder, 'data'), flags });
+  t.teardown(() => daemon.kill());
+  const url = `dqlite://${daemon.address}/app?tls=${dirname(files.ca)}`;
+  const database = await connect(url);
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE t (x)');
+
+  // A call beside an open transaction needs a new connection.
+  writeFileSync(files.ca, '');
+  await database.transaction(async () => t.resolves(database.query('SELECT 1').all()));
+  rmSync(files.ca);
+
+  const next = await TestAuthority.create(folder);
+  await next.issue('client', false);
+  await next.issue('server', true);
+  process.kill(daemon.processId, 'SIGHUP');
+  await until(
+    () => daemon.log().includes('certificates changed'),
+    () => 'the server has its new certificate',
+  );
+  await database.query('SELECT * FROM t').all();
+  t.match(await database.exec('INSERT INTO t VALUES (1)'), { changes: 1 });
+});
