@@ -81,3 +81,30 @@ tests:
             exp_annotations:
               summary: Writes to the disk of a take 991ms
               description: Each write of a client waits for the disks of a majority. Look for other programs that use this disk.
+
+  # A condition fires its alert, and one that is 0 does not.
+  - interval: 15s
+    input_series:
+      - series: dqlited_condition{job="db", instance="a", name="certificate_expired"}
+        values: 0x4 1x10
+      - series: dqlited_condition{job="db", instance="a", name="disk_full"}
+        values: 0x4 1x10
+      - series: dqlited_disk_full{job="db", instance="a"}
+        values: 0x4 1x10
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: DqlitedCertificateExpired
+      - eval_time: 2m
+        alertname: DqlitedCertificateExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, job: db, instance: a, name: certificate_expired }
+            exp_annotations:
+              summary: A certificate of a has expired
+              description: Clients and servers refuse it. Renew it with `dqlited cert renew`.
+      - eval_time: 2m
+        alertname: DqlitedDiskFull
+        exp_alerts:
+          - exp_labels: { severity: critical, job: db, instance: a }
+            exp_annotations:
+              summary: The disk of a is full
+              description: The server takes no writes until there is space.

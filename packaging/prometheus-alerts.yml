@@ -1,4 +1,5 @@
 # Alert rules for Prometheus. docs/monitoring.md says what to do for each of them.
+# Rules that also read an older metric work for servers before 0.3.0, which have no dqlited_condition.
 groups:
   - name: dqlited
     rules:
@@ -9,7 +10,9 @@ groups:
           and on (job, instance) (last_over_time(dqlited_build_info[1h]) or last_over_time(instance:dqlited:seen[1d]))
 
       - alert: DqlitedNoLeader
-        expr: max by (job) (dqlited_raft_is_leader) == 0
+        expr: >-
+          max by (job) (dqlited_raft_is_leader) == 0
+          or min by (job) (dqlited_condition{name="no_leader"}) == 1
         for: 30s
         labels:
           severity: critical
@@ -39,6 +42,7 @@ groups:
         expr: >-
           dqlited_raft_tolerated_failures == 0
           and on (job, instance) dqlited_raft_members{role="voter"} > 2
+          or on (job) max by (job) (dqlited_condition{name="no_spare_voter"}) == 1
         for: 2m
         labels:
           severity: warning
@@ -56,12 +60,21 @@ groups:
           description: It does not help to commit writes. Check its disk and its network.
 
       - alert: DqlitedDiskFull
-        expr: dqlited_disk_full == 1
+        expr: dqlited_disk_full == 1 or max without (name) (dqlited_condition{name="disk_full"}) == 1
         labels:
           severity: critical
         annotations:
           summary: The disk of {{ $labels.instance }} is full
           description: The server takes no writes until there is space.
+
+      - alert: DqlitedDiskNearlyFull
+        expr: dqlited_condition{name="disk_nearly_full"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of {{ $labels.instance }} is nearly full
+          description: Free space, or enlarge the disk, before writes fail.
 
       - alert: DqlitedDiskFillsUp
         expr: >-
@@ -83,13 +96,71 @@ groups:
           description: The server repairs them while it runs. But such a disk often fails soon, so replace it.
 
       - alert: DqlitedArchiveLags
-        expr: max by (job) (dqlited_archive_lags) > 0
+        expr: max by (job) (dqlited_archive_lags or dqlited_condition{name="archive_lagging"}) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: The archive of the cluster {{ $labels.job }} lags behind
           description: The newest writes are not in it. `dqlited status` says which server writes it, and why it cannot.
+
+      - alert: DqlitedArchiveFailing
+        expr: dqlited_condition{name="archive_failing"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The server {{ $labels.instance }} cannot use the archive
+          description: The newest writes may not be backed up. `dqlited status` names the error.
+
+      - alert: DqlitedCertificateExpiring
+        expr: dqlited_condition{name="certificate_expiring"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: A certificate of {{ $labels.instance }} expires soon
+          description: Renew it with `dqlited cert renew`. `dqlited status` says which one it is.
+
+      - alert: DqlitedCertificateExpired
+        expr: dqlited_condition{name="certificate_expired"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: A certificate of {{ $labels.instance }} has expired
+          description: Clients and servers refuse it. Renew it with `dqlited cert renew`.
+
+      - alert: DqlitedCaExpiring
+        expr: dqlited_condition{name="ca_expiring"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: The CA of {{ $labels.instance }} expires soon
+          description: Replace it with `dqlited cert rotate`.
+
+      - alert: DqlitedCaExpired
+        expr: dqlited_condition{name="ca_expired"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The CA of {{ $labels.instance }} has expired
+          description: Clients and servers refuse each other. Replace it with `dqlited cert rotate`.
+
+      - alert: DqlitedDataSetAside
+        expr: dqlited_condition{name="data_set_aside"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: The server {{ $labels.instance }} has set data aside
+          description: It may be the only copy of acknowledged writes. `dqlited status` on this server says how to read it.
+
+      - alert: DqlitedSettingsDiffer
+        expr: max by (job) (dqlited_condition{name="settings_differ"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The servers of the cluster {{ $labels.job }} have different settings
+          description: The cluster behaves differently after a failover. `dqlited status` names the settings.
 
       - alert: DqlitedSlowDisk
         expr: >-

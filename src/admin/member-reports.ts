@@ -11,6 +11,7 @@ const TIMEOUT_MS = 2000;
 export interface MemberAnswers {
   readonly reports: ReadonlyMap<bigint, Report | null>;
   readonly empty: ReadonlySet<bigint>;
+  readonly expired: ReadonlySet<bigint>;
 }
 
 /** Asks all members, except the one that is `self`, for a report. */
@@ -22,6 +23,7 @@ export async function reportsOfMembers(
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const reports = new Map<bigint, Report | null>([[self.id, self]]);
   const empty = new Set<bigint>();
+  const expired = new Set<bigint>();
   const ask = async ({ id, address }: Pick<Server, 'id' | 'address'>): Promise<void> => {
     try {
       const report = await reportOf(address, undefined, signal, dial);
@@ -29,13 +31,19 @@ export async function reportsOfMembers(
       if (report.id === id) reports.set(id, report);
       else if (report.state === 'empty') empty.add(id);
     } catch (error) {
+      if (hasExpiredCertificate(error)) expired.add(id);
       if (!isUnknownRequest(error)) return;
       const answers = await describeServer(address, signal, dial).catch(() => undefined);
       if (answers !== undefined) reports.set(id, null);
     }
   };
   await Promise.all(servers.filter(({ id }) => id !== self.id).map(ask));
-  return { reports, empty };
+  return { reports, empty, expired };
+}
+
+function hasExpiredCertificate(error: unknown): boolean {
+  const cause = error instanceof Error ? error.cause : undefined;
+  return (cause as NodeJS.ErrnoException | undefined)?.code === 'CERT_HAS_EXPIRED';
 }
 
 /** What the leader knows of the logs of all members. Empty when it does not answer. */

@@ -70,6 +70,18 @@ export interface MemberReport {
   readonly fingerprint?: Fingerprint | undefined;
   /** Its data directory has files that differed from those of the cluster. */
   readonly hasSetAside?: boolean | undefined;
+  /** What is wrong with it. Undefined: a release before 0.3.0. */
+  readonly conditions?: readonly ReportedCondition[] | undefined;
+  /** The settings that should be the same on all members, by their flags. */
+  readonly settings?: { readonly [flag: string]: string } | undefined;
+}
+
+/** See src/operations/observe/condition-table.ts. */
+export interface ReportedCondition {
+  readonly name: string;
+  readonly severity: 'critical' | 'warning';
+  readonly cause: string;
+  readonly next: string;
 }
 
 /** Fingerprints are taken after an entry whose index is a multiple of this. So all servers take them after the same one. */
@@ -111,14 +123,32 @@ export function readReport(text: string): Report {
 }
 
 function memberReportOf(value: unknown): MemberReport {
-  const { fingerprint, hasSetAside, lag, state, unreachable } = objectOf(value);
+  const { conditions, fingerprint, hasSetAside, lag, settings, state, unreachable } =
+    objectOf(value);
   return {
     state: textOf(state),
     unreachable: arrayOf(unreachable).map(textOf),
     ...(typeof lag === 'number' && { lag }),
     fingerprint: fingerprint === undefined ? undefined : fingerprintOf(fingerprint),
     ...(hasSetAside === true && { hasSetAside }),
+    ...(conditions !== undefined && { conditions: arrayOf(conditions).map(conditionOf) }),
+    ...(settings !== undefined && { settings: textsOf(settings) }),
   };
+}
+
+function conditionOf(value: unknown): ReportedCondition {
+  const { cause, name, next, severity } = objectOf(value);
+  return {
+    name: textOf(name),
+    severity: severity === 'critical' ? severity : 'warning',
+    cause: textOf(cause),
+    next: textOf(next),
+  };
+}
+
+function textsOf(value: unknown): { readonly [name: string]: string } {
+  const entries = Object.entries(objectOf(value));
+  return Object.fromEntries(entries.map(([name, text]) => [name, textOf(text)]));
 }
 
 function fingerprintOf(value: unknown): Fingerprint {

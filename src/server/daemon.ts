@@ -100,7 +100,8 @@ export class Daemon {
       dial,
       signal: this.#stopping.signal,
       feedPiece: (request) => replication.feeds.piece(request),
-      report: async (proposal) => this.#duties.comparison.addTo(await entry.report(proposal)),
+      report: async (proposal) =>
+        this.#operations.addTo(this.#duties.comparison.addTo(await entry.report(proposal))),
     });
     const gateway = createGateway(deps, {
       resources,

@@ -1,4 +1,3 @@
-import { statfs } from 'node:fs/promises';
 import { logsFromLeader, reportsOfMembers } from '../admin/member-reports.ts';
 import { memberLogs } from '../cluster/members/cluster-view.ts';
 import type { RaftThreadStatus } from '../cluster/raft-thread/services.ts';
@@ -6,6 +5,7 @@ import type { Gateway } from '../gateway/gateway.ts';
 import type { Subscriptions } from '../live/subscriptions.ts';
 import { system } from '../native/system.ts';
 import type { ClusterOverview } from '../operations/observe/cluster-overview.ts';
+import type { Condition } from '../operations/observe/condition-table.ts';
 import { type Health, healthOf } from '../operations/observe/health.ts';
 import type { LiveSettings, SettingStatus } from '../operations/observe/live-settings.ts';
 import type { Load } from '../operations/observe/load.ts';
@@ -17,7 +17,14 @@ import type {
   Operations,
 } from '../operations/observe/operations.ts';
 import { overviewOf } from '../operations/observe/overview.ts';
+import {
+  type CertificateEnds,
+  isLockedOut,
+  ownConditions,
+} from '../operations/observe/own-conditions.ts';
+import { RecentOverview } from '../operations/observe/recent-overview.ts';
 import type { LogEntry } from '../operations/observe/server-log.ts';
+import { sharedSettings } from '../operations/observe/shared-settings.ts';
 import type { SlowStatements, SlowText } from '../operations/observe/slow-statements.ts';
 import type { ArchiveStatus, Status } from '../operations/observe/status.ts';
 import {
@@ -26,6 +33,8 @@ import {
   toleratedFailures,
 } from '../operations/observe/status-report.ts';
 import { textOfName } from '../protocol/kinds.ts';
+import type { Report } from '../protocol/report.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { ProcessMeter } from '../runtime/process/process-sample.ts';
 import { watchTurns } from '../runtime/process/turn-watch.ts';
 import type {
@@ -34,6 +43,7 @@ import type {
   Invitations,
 } from '../security/certificates/invitations.ts';
 import { asideFolders } from '../storage/directory/set-aside.ts';
+import { freeSpaceOf } from '../storage/disk/free-space.ts';
 import type { ClusterEntry } from './cluster-entry.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -68,6 +78,7 @@ export class ServerOperations implements Operations {
   readonly #startedAt = performance.now();
   readonly #history: LoadHistory;
   readonly #turns = watchTurns();
+  readonly #recent = new RecentOverview(() => this.overview(), nodeClock);
   #meter: ProcessMeter | undefined;
 
   constructor(deps: DaemonDependencies, modules: ObservedModules) {
@@ -86,11 +97,67 @@ export class ServerOperations implements Operations {
     return this.#statusOf(await this.#modules.replication.raft.status());
   }
 
+  /** Adds what other members need for their overview to the report of this server. */
+  addTo(report: Report): Report {
+    if (report.member === undefined) return report;
+    const conditions = this.#ownConditions(report.member.hasSetAside === true);
+    const settings = sharedSettings(this.#deps.config);
+    return { ...report, member: { ...report.member, conditions, settings } };
+  }
+
+  #ownConditions(hasSetAside: boolean): Condition[] {
+    const { directory, identity } = this.#modules.resources;
+    return ownConditions({
+      address: identity.address,
+      nowMs: Date.now(),
+      lacksSpace: this.#modules.replication.raft.consensus.latest.lacksSpace === true,
+      space: freeSpaceOf(directory.path),
+      archive: this.#modules.archive(),
+      certificateEnds: this.#certificateEnds(),
+      hasSetAside,
+    });
+  }
+
+  #certificateEnds(): CertificateEnds {
+    const { httpTls, tls } = this.#modules.resources;
+    return { ...tls?.ends, ...(httpTls && { http: httpTls.endMs }) };
+  }
+
+  #isLockedOut(): boolean {
+    return isLockedOut(this.#certificateEnds(), Date.now());
+  }
+
+  /** The names of the conditions of this server, and of those that concern the whole cluster. */
+  async #conditionNames(status: Status, health: Health): Promise<ReadonlySet<string>> {
+    const own = this.#ownConditions((status.setAside ?? []).length > 0);
+    const { conditions = [] } = (await this.#recent.get()) ?? {};
+    // This server knows best whether it has a leader now, and the overview may be old.
+    const shared = conditions.filter(({ address, name }) => !address && name !== 'no_leader');
+    const hasLeader = health.checks.some(({ name, ok }) => name === 'leader' && ok);
+    return new Set([
+      ...[...own, ...shared].map(({ name }) => name),
+      ...(hasLeader ? [] : ['no_leader']),
+    ]);
+  }
+
+  #noLeaderBecause(node: RaftThreadStatus): string | undefined {
+    const { entry, replication, resources } = this.#modules;
+    const reason = reasonForNoLeader(
+      resources.identity.id,
+      replication.raft.consensus.latest,
+      node,
+    );
+    if (reason !== undefined && this.#isLockedOut()) {
+      return 'the certificate of this server or its CA has expired, so the others refuse it';
+    }
+    return entry.waitsBecause ?? reason;
+  }
+
   async overview(): Promise<ClusterOverview> {
     const { dial } = this.#modules.resources;
     const { entry } = this.#modules;
     const { raft } = this.#modules.replication;
-    const self = await entry.report(undefined);
+    const self = this.addTo(await entry.report(undefined));
     const { configuration, leader } = raft.consensus.latest;
     const { servers } = configuration;
     // A member may have moved, and the log has its old address until there is a leader.
@@ -103,7 +170,14 @@ export class ServerOperations implements Operations {
     const known = leader ?? [...answers.reports.values()].find((report) => report?.leader)?.leader;
     const logs = known === undefined ? [] : await logsFromLeader(known.address, dial);
     const { waitsBecause } = entry;
-    return overviewOf({ cluster: self.cluster, servers, ...answers, logs, waitsBecause });
+    return overviewOf({
+      cluster: self.cluster,
+      servers,
+      ...answers,
+      logs,
+      waitsBecause,
+      isLockedOut: this.#isLockedOut(),
+    });
   }
 
   async health(): Promise<Health> {
@@ -124,10 +198,13 @@ export class ServerOperations implements Operations {
     const { metricsText, ProcessMeter } = await this.loadMetrics();
     this.#meter ??= new ProcessMeter();
     const node = await raft.status();
-    const disk = await statfs(directory.path).catch(() => undefined);
+    const status = await this.#statusOf(node);
+    const health = await this.#healthOf(node);
     return metricsText({
-      status: await this.#statusOf(node),
-      health: await this.#healthOf(node),
+      status,
+      health,
+      conditions: await this.#conditionNames(status, health),
+      certificateEnds: this.#certificateEnds(),
       node,
       requests: gateway.shared.times,
       auditEvents: access.audit.counts,
@@ -137,7 +214,7 @@ export class ServerOperations implements Operations {
       clientBytes: gateway.shared.clientMemory.heldBytes,
       pageBytes: store.memory.residentPages * PAGE_BYTES,
       sqlThreads: sql.threads.size,
-      freeDiskBytes: disk && disk.bavail * disk.bsize,
+      freeDiskBytes: freeSpaceOf(directory.path)?.freeBytes,
       process: this.#meter.sample(),
     });
   }
@@ -238,7 +315,7 @@ export class ServerOperations implements Operations {
   }
 
   async #healthOf(node: RaftThreadStatus): Promise<Health> {
-    const { entry, gateway } = this.#modules;
+    const { gateway } = this.#modules;
     const { identity } = this.#modules.resources;
     const { machine, raft } = this.#modules.replication;
     const { latest: transition } = raft.consensus;
@@ -251,7 +328,7 @@ export class ServerOperations implements Operations {
       transition,
       leader,
       raft: node.raft,
-      noLeaderBecause: entry.waitsBecause ?? reasonForNoLeader(identity.id, transition, node),
+      noLeaderBecause: this.#noLeaderBecause(node),
       stoppedBecause: machine.stopped,
       restoring: machine.restoring,
       appliedIndex: machine.appliedIndex,
@@ -262,7 +339,7 @@ export class ServerOperations implements Operations {
     const { config } = this.#deps;
     const { directory, disk, identity, listener, protection, tls } = this.#modules.resources;
     const { machine, raft, scrub } = this.#modules.replication;
-    const { archive, entry, gateway, sql } = this.#modules;
+    const { archive, gateway, sql } = this.#modules;
     const setAside = await asideFolders(directory.path);
     const { latest: transition } = raft.consensus;
     const { id, address } = identity;
@@ -288,7 +365,7 @@ export class ServerOperations implements Operations {
       term: transition.term,
       leader: transition.leader,
       ready: transition.ready,
-      noLeaderBecause: entry.waitsBecause ?? reasonForNoLeader(id, transition, node),
+      noLeaderBecause: this.#noLeaderBecause(node),
       stoppedBecause: machine.stopped,
       setAside: setAside.map(({ at, path, server, why }) => ({ path, server, at, why })),
       lastIndex: node.raft?.lastIndex ?? 0,

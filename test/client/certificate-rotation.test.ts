@@ -32,5 +32,5 @@ t.test('a running client follows a change of the CA in its directory', async (t)
     () => 'the server has its new certificate',
   );
   await database.query('SELECT * FROM t').all();
-  t.match(await database.exec('INSERT INTO t VALUES (1)'), { changes: 1 });
+  t.match(await database.exec('INSERT INTO t VALUES (1)'), { rowsAffected: 1 });
 });

@@ -64,7 +64,8 @@ function positive(text: string): number | undefined {
 function credentialsIn(directory: string): TlsOptions {
   const { existsSync } = process.getBuiltinModule('node:fs');
   // The program may change its working directory before the files are read again.
-  const pathOf = (name: string): string => process.getBuiltinModule('node:path').resolve(directory, name);
+  const pathOf = (name: string): string =>
+    process.getBuiltinModule('node:path').resolve(directory, name);
   const own = { cert: pathOf('tls.crt'), key: pathOf('tls.key') };
   try {
     return readTlsFiles({ ca: [pathOf('ca.crt')], ...(existsSync(own.cert) && own) });

@@ -1,11 +1,12 @@
 import { useEffect, useState } from 'preact/hooks';
 import { ratesBetween } from '../../../src/operations/observe/load-rates.ts';
 import { ask, type Load, type Moment, RequestFailed, type Status } from './api.ts';
-import { completed } from './follower-view.ts';
+import { completed, knownConditions } from './follower-view.ts';
 
 /** What the console knows of the server now. */
 export interface Live {
   readonly status: Status;
+  readonly conditions: ReturnType<typeof knownConditions>;
   readonly load: Load;
   /** The oldest first. */
   readonly moments: readonly Moment[];
@@ -54,7 +55,7 @@ async function next(before: Live | undefined): Promise<Live | string> {
     const now = Date.now();
     const moments = earlier.filter(({ at }) => at > now - SHOWN_MS);
     if (isNext) moments.push({ at: now, rates: ratesBetween(before.load, load) });
-    return { status, load, moments, problem: undefined };
+    return { status, conditions: knownConditions(), load, moments, problem: undefined };
   } catch (error) {
     if (!(error instanceof RequestFailed)) throw error;
     return before === undefined ? error.message : { ...before, problem: error.message };

@@ -1,3 +1,7 @@
+import {
+  type ConditionName,
+  conditionTable,
+} from '../../../src/operations/observe/condition-table.ts';
 import type { Member } from './api.ts';
 import { counted } from './format.ts';
 import type { Live } from './live.ts';
@@ -20,8 +24,27 @@ export function troubleOf({ connected, problem }: Member): string | undefined {
   return problem;
 }
 
-/** Judges the cluster as this server sees it. */
-export function stateOf({ problem, status }: Live): State {
+/** The tone of a condition. */
+export function toneOf({ severity }: Live['conditions'][number]): Tone {
+  return severity === 'critical' ? 'bad' : 'warn';
+}
+
+/** The heading of a condition. */
+export function titleOf({ name }: Live['conditions'][number]): string {
+  return Object.hasOwn(conditionTable, name) ? conditionTable[name as ConditionName].title : name;
+}
+
+/** Judges the cluster as this server sees it. The most urgent condition decides, if it is worse. */
+export function stateOf(live: Live): State {
+  const state = stateOfMembers(live);
+  const [first] = live.conditions;
+  if (first === undefined || state.tone === 'bad') return state;
+  if (state.tone === 'warn' && toneOf(first) === 'warn') return state;
+  const long = 'The cluster needs attention.';
+  return { tone: toneOf(first), short: titleOf(first), long };
+}
+
+function stateOfMembers({ problem, status }: Live): State {
   if (problem !== undefined) return { tone: 'bad', short: 'No answer', long: problem };
   const { leader, noLeaderBecause, servers, stoppedBecause, toleratedFailures } = status;
   if (stoppedBecause !== undefined) {
@@ -75,6 +98,7 @@ export function stateOf({ problem, status }: Live): State {
   };
 }
 
-function capital(text: string): string {
+/** Makes the first letter of a sentence a capital. */
+export function capital(text: string): string {
   return text.slice(0, 1).toUpperCase() + text.slice(1);
 }

@@ -39,7 +39,7 @@ Examples:
   withJson(withLocalServer(command, TIMEOUT_MS)).action(async (options: StatusOptions) => {
     const { cluster, status } = await localOverview(options, terminal.environment);
     const text = options.json
-      ? `${toJson({ ...status, cluster })}\n`
+      ? `${toJson({ ...status, conditions: cluster.conditions, cluster })}\n`
       : `${clusterText(cluster)}\n${statusText(status)}`;
     await print(terminal, text);
   });
@@ -96,7 +96,7 @@ function portText({ protection, tls }: AnyStatus): string | undefined {
   if (tls === undefined) return texts[protection] ?? protection;
   const { daysLeft, validUntil } = tls;
   const date = validUntil.slice(0, 10);
-  const soon = daysLeft < 30 ? `EXPIRES SOON: ` : '';
+  const soon = daysLeft < 0 ? 'EXPIRED: was ' : daysLeft < 30 ? 'EXPIRES SOON: ' : '';
   return `${protection}; certificate "${tls.name}", ${soon}valid until ${date}`;
 }
 

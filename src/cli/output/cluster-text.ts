@@ -1,5 +1,6 @@
 import { escaped } from '../../base/terminal-text.ts';
 import type { ClusterOverview, MemberOverview } from '../../operations/observe/cluster-overview.ts';
+import type { Condition } from '../../operations/observe/condition-table.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 
@@ -7,6 +8,7 @@ import { textTable } from './table.ts';
 export function clusterText({
   advice,
   cluster,
+  conditions = [],
   leader,
   members,
   survives,
@@ -26,7 +28,12 @@ export function clusterText({
   const table = members.length === 0 ? '' : textTable(heads, rows);
   const next = advice.length === 0 ? ['nothing: all is well'] : advice;
   const steps = next.map((line) => `next: ${escaped(line)}\n`).join('');
-  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${witnessText(members)}${steps}`;
+  return `${name}: ${led}, ${survivalText(survives, members)}\n${table}${witnessText(members)}${conditions.map(conditionText).join('')}${steps}`;
+}
+
+function conditionText({ address, cause, name, severity }: Condition): string {
+  const place = address === undefined ? '' : ` on ${address}`;
+  return `${escaped(`${severity.toUpperCase()} ${name}${place}: ${cause}`)}\n`;
 }
 
 /** A witness counts for the majority, but cannot take the place of a server. */

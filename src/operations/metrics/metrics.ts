@@ -1,3 +1,4 @@
+import { conditionTable } from '../observe/condition-table.ts';
 import { exposition, histogramValues } from './exposition.ts';
 import type { Metric } from './metric.ts';
 import { databaseMetrics } from './metrics-of-databases.ts';
@@ -112,6 +113,26 @@ export const metrics: readonly Metric[] = [
     type: 'gauge',
     help: '1 when the server is ready: see /readyz',
     read: ({ health }) => [{ value: Number(health.ready) }],
+  },
+  {
+    name: 'dqlited_condition',
+    type: 'gauge',
+    help: '1 while this server or the whole cluster has the condition, and otherwise 0. `dqlited status` names its cause and the next step',
+    read: ({ conditions }) =>
+      Object.keys(conditionTable).map((name) => ({
+        labels: { name },
+        value: Number(conditions.has(name)),
+      })),
+  },
+  {
+    name: 'dqlited_certificate_expiry_timestamp_seconds',
+    type: 'gauge',
+    help: 'When a certificate expires, in seconds since 1970. certificate: server, ca or http',
+    read: ({ certificateEnds }) =>
+      Object.entries(certificateEnds).map(([certificate, endMs]) => ({
+        labels: { certificate },
+        value: endMs / 1000,
+      })),
   },
   ...requestMetrics,
   ...databaseMetrics,

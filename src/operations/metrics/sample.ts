@@ -4,12 +4,16 @@ import type { ProcessSample } from '../../runtime/process/process-sample.ts';
 import type { Audit } from '../observe/audit.ts';
 import type { Health } from '../observe/health.ts';
 import type { DatabaseStatus, SubscriptionCounts } from '../observe/operations.ts';
+import type { CertificateEnds } from '../observe/own-conditions.ts';
 import type { Status } from '../observe/status.ts';
 
 /** Everything that the metrics are computed from, at one moment. */
 export interface Sample {
   readonly status: Status;
   readonly health: Health;
+  /** The names of the conditions that hold. */
+  readonly conditions: ReadonlySet<string>;
+  readonly certificateEnds: CertificateEnds;
   readonly node: RaftNodeStatus;
   readonly requests: RequestTimes;
   /** How often each event of the audit trail has happened. */

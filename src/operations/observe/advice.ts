@@ -2,30 +2,33 @@ import { majority } from '../../raft/quorum.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
 
 /**
- * What the operator of a cluster does next, the most urgent first. Empty when all is well.
+ * What the operator does next about the members of a cluster, the most urgent first.
  * @param waitsBecause why this server waits for its cluster. Undefined when it has one
+ * @param mayRun whether an expired certificate explains the silence of a member
  */
 export function adviceFor(
   overview: Omit<ClusterOverview, 'advice'>,
   waitsBecause: string | undefined,
+  mayRun: (member: MemberOverview) => boolean,
 ): string[] {
   if (waitsBecause !== undefined) return [`this server waits for its cluster: ${waitsBecause}`];
   const { leader, members, survives } = overview;
   const voters = members.filter(({ role }) => role === 'voter');
-  const missing = voters.filter(({ answers }) => !answers);
+  const isDown = (member: MemberOverview): boolean => !member.answers && !mayRun(member);
+  const missing = voters.filter(isDown);
   const lacking = majority(voters.length) - (voters.length - missing.length);
-  const isElecting = lacking <= 0 && leader === undefined && voters.length > 0;
+  const isElecting =
+    lacking <= 0 && leader === undefined && voters.length > 0 && !voters.some(mayRun);
   const advice = [
     ...(lacking > 0 ? [adviceForMajority(missing, lacking)] : []),
     ...(isElecting ? ['no server leads: an election takes some seconds, so look again'] : []),
     ...adviceForWitness(overview),
-    ...members.filter(({ hasSetAside }) => hasSetAside).map(adviceForAside),
     // Without a majority an empty server cannot replace anything.
-    ...(lacking > 0 ? [] : members.filter(({ answers }) => !answers).map(adviceForSilent)),
+    ...(lacking > 0 ? [] : members.filter(isDown).map(adviceForSilent)),
     ...members.flatMap(adviceForWorking),
     ...adviceForVersions(members),
   ];
-  if (advice.length > 0 || survives !== 0) return advice;
+  if (advice.length > 0 || survives !== 0 || members.some(mayRun)) return advice;
   if (voters.filter(({ isWitness }) => !isWitness).length === 1 && voters.length > 2) {
     return ['the loss of the only server that is no witness stops the writes: add another'];
   }
@@ -40,10 +43,6 @@ function adviceForWitness({ leader, members }: Omit<ClusterOverview, 'advice'>):
       ? 'only witnesses answer, and they serve no clients: start another server'
       : `the witness leads until ${next.address} has caught up: clients wait, so look again`,
   ];
-}
-
-function adviceForAside({ address }: MemberOverview): string {
-  return `${address} had other data than the cluster, which may have LOST ACKNOWLEDGED WRITES: \`dqlited status\` on that server says how to read the files that it has set aside`;
 }
 
 /** @param lacking how many of the missing voters must return, so that a majority is there */

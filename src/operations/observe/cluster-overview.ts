@@ -1,3 +1,5 @@
+import type { Condition } from './condition-table.ts';
+
 /** A member, as the servers see it together. */
 export type MemberOverview = {
   readonly id: bigint;
@@ -31,6 +33,8 @@ export type ClusterOverview = {
   readonly members: readonly MemberOverview[];
   /** How many more voters may fail before writes stop. Undefined: writes are not possible now. */
   readonly survives: number | undefined;
+  /** What is wrong with the cluster or its members, the most urgent first. Absent before 0.3.0. */
+  readonly conditions?: readonly Condition[];
   /** What to do next, the most urgent first. Empty when all is well. */
   readonly advice: readonly string[];
 };

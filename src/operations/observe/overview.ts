@@ -4,6 +4,9 @@ import type { MemberLog } from '../../protocol/responses.ts';
 import { majority } from '../../raft/quorum.ts';
 import { adviceFor } from './advice.ts';
 import type { ClusterOverview, MemberOverview } from './cluster-overview.ts';
+import { byUrgency, type Condition, condition } from './condition-table.ts';
+import { dataSetAside, expiredElsewhere } from './own-conditions.ts';
+import { differingSettings } from './shared-settings.ts';
 
 /** What `overviewOf` looks at. */
 export interface OverviewDependencies {
@@ -13,6 +16,10 @@ export interface OverviewDependencies {
   readonly reports: ReadonlyMap<bigint, Report | null>;
   /** The members at whose address a server without data answers. */
   readonly empty: ReadonlySet<bigint>;
+  /** The members whose certificate has expired. They are running, but cannot be asked. */
+  readonly expired?: ReadonlySet<bigint>;
+  /** This server's own certificate has expired, so silence says nothing about the others. */
+  readonly isLockedOut?: boolean;
   /** From the leader. Empty without one. */
   readonly logs: readonly MemberLog[];
   /** Why this server waits for its cluster. Undefined when it has one. */
@@ -27,7 +34,10 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   // A leader that does not answer may have died: the others have not noticed yet.
   const leader = known.find(({ id }) => reports.has(id));
   const voters = members.filter(({ role }) => role === 'voter');
-  const working = voters.filter(({ answers, problem }) => answers && problem === undefined);
+  const ofMembers = members.flatMap((member) => conditionsOf(member, deps));
+  const isFull = ({ address }: MemberOverview): boolean =>
+    ofMembers.some((one) => one.name === 'disk_full' && one.address === address);
+  const working = voters.filter((one) => one.answers && one.problem === undefined && !isFull(one));
   // One member that is no witness has to be left. A standby becomes a voter then.
   const serving = members.filter(
     ({ answers, isWitness, role }) => answers && !isWitness && role !== 'spare',
@@ -36,7 +46,49 @@ export function overviewOf(deps: OverviewDependencies): ClusterOverview {
   const serves = leader !== undefined && reports.get(leader.id)?.isWitness !== true;
   const survives = serves && spare >= 0 ? spare : undefined;
   const overview = { cluster, leader, members, survives };
-  return { ...overview, advice: adviceFor(overview, deps.waitsBecause) };
+  const mayRun = ({ id }: MemberOverview): boolean =>
+    deps.isLockedOut === true || deps.expired?.has(id) === true;
+  const ofMembership = adviceFor(overview, deps.waitsBecause, mayRun);
+  const found = byUrgency([...ofMembers, ...differingSettings(settingsOf(deps))]);
+  const stepsOf = (severity: Condition['severity']): string[] =>
+    found.filter((one) => one.severity === severity).map(({ next }) => next);
+  const advice = [...new Set([...stepsOf('critical'), ...ofMembership, ...stepsOf('warning')])];
+  const conditions = byUrgency([...found, ...quorumConditions(overview, advice[0] ?? '')]);
+  return { ...overview, conditions, advice };
+}
+
+function conditionsOf(
+  { address, hasSetAside, id }: MemberOverview,
+  { expired, reports }: OverviewDependencies,
+): Condition[] {
+  if (expired?.has(id)) return [expiredElsewhere(address)];
+  const reported = reports.get(id)?.member?.conditions;
+  if (reported === undefined) return hasSetAside ? [dataSetAside(address)] : [];
+  return reported.map((one) => ({ ...one, address }));
+}
+
+function settingsOf({ reports, servers }: OverviewDependencies) {
+  return servers.flatMap(({ address, id }) => {
+    const settings = reports.get(id)?.member?.settings;
+    return settings === undefined ? [] : { address, settings };
+  });
+}
+
+/** @param next the most urgent advice, which deals with the cause */
+function quorumConditions(
+  { leader, members, survives }: Omit<ClusterOverview, 'advice'>,
+  next: string,
+): Condition[] {
+  const voters = members.filter(({ role }) => role === 'voter');
+  const answering = `${voters.filter(({ answers }) => answers).length} of ${voters.length} voters answer`;
+  if (leader === undefined) {
+    return [condition('no_leader', { cause: `no leader is reachable, and ${answering}`, next })];
+  }
+  // A server that runs alone was never meant to survive a failure.
+  if ((survives ?? 0) > 0 || members.length === 1) return [];
+  const effect =
+    survives === 0 ? 'the next failure stops all writes' : 'too few voters can commit writes';
+  return [condition('no_spare_voter', { cause: `${effect}; ${answering}`, next })];
 }
 
 function memberOf(

@@ -14,6 +14,7 @@ export interface HttpTlsOptions extends Pick<ServerTlsOptions, 'audit' | 'logger
 interface Loaded {
   readonly pair: KeyPair;
   readonly context: SecureContext;
+  readonly endMs: number;
 }
 
 /**
@@ -34,6 +35,11 @@ export class HttpTls {
     this.#options = options;
     this.#loaded = loaded;
     this.#watch = new FileWatch([options.files.cert, options.files.key], () => void this.reload());
+  }
+
+  /** When the certificate expires, in milliseconds since 1970. */
+  get endMs(): number {
+    return this.#loaded.endMs;
   }
 
   /** Starts a handshake: see `TlsAcceptor.accept`. */
@@ -57,7 +63,7 @@ export class HttpTls {
       const loaded = await load(files);
       if (loaded.pair.cert === this.#loaded.pair.cert) return;
       this.#loaded = loaded;
-      const validUntil = new Date(ownCertificate(loaded.pair).validTo).toISOString();
+      const validUntil = new Date(loaded.endMs).toISOString();
       audit.record('certificates changed', { name: '--http', validUntil, closedConnections: 0 });
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
@@ -76,7 +82,8 @@ export class HttpTls {
 async function load(files: KeyPair): Promise<Loaded> {
   const pair = await readKeyPair(files, 'renew it');
   try {
-    return { pair, context: createSecureContext({ ...pair, minVersion: 'TLSv1.2' }) };
+    const endMs = Date.parse(ownCertificate(pair).validTo);
+    return { pair, endMs, context: createSecureContext({ ...pair, minVersion: 'TLSv1.2' }) };
   } catch (cause) {
     throw new UsageError(`TLS cannot use ${files.cert}: ${(cause as Error).message}`, { cause });
   }

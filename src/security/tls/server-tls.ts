@@ -6,7 +6,13 @@ import type { Logger } from '../../base/logger.ts';
 import type { TlsFiles } from '../../operations/settings/tls-files.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
-import { ownCertificate, readCredentials, type TlsCredentials } from './credentials.ts';
+import {
+  authoritiesOf,
+  isSignedBy,
+  ownCertificate,
+  readCredentials,
+  type TlsCredentials,
+} from './credentials.ts';
 import { TlsAcceptor } from './tls-acceptor.ts';
 import { TlsDialer } from './tls-dialer.ts';
 import type { TlsStatus } from './tls-status.ts';
@@ -40,6 +46,8 @@ export class ServerTls {
   readonly #watch: FileWatch;
   readonly #timer: NodeJS.Timeout;
   #credentials: TlsCredentials;
+  /** The leader asks every second, and parsing certificates takes time. */
+  #ends: { readonly of: TlsCredentials; readonly server: number; readonly ca: number } | undefined;
   /** Notified when there are new credentials. */
   readonly changes = new Listeners();
 
@@ -106,6 +114,22 @@ export class ServerTls {
     const daysLeft = Math.floor((end.getTime() - Date.now()) / DAY_MS);
     const validUntil = end.toISOString();
     return { required, name: commonNameIn(certificate.subject), validUntil, daysLeft, files };
+  }
+
+  /** When the certificate and the CA that has signed it expire, in milliseconds since 1970. */
+  get ends(): { readonly server: number; readonly ca: number } {
+    const credentials = this.#credentials;
+    if (this.#ends?.of !== credentials) {
+      const own = ownCertificate(credentials);
+      const trusted = authoritiesOf(credentials);
+      // Behind an intermediate CA, no trusted one has signed the certificate itself.
+      const signers = trusted.filter((authority) => isSignedBy([own], [authority]));
+      const ends = (signers.length > 0 ? signers : trusted).map(({ validTo }) =>
+        Date.parse(validTo),
+      );
+      this.#ends = { of: credentials, server: Date.parse(own.validTo), ca: Math.max(...ends) };
+    }
+    return { server: this.#ends.server, ca: this.#ends.ca };
   }
 
   close(): void {
