@@ -4,7 +4,7 @@ import { firstKeyword, onlyReads, transactionControlOf } from '../base/sql-kinds
 import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
 import { noParameters, type Parameters } from '../protocol/parameters.ts';
-import { errorOfFailedCommit, type FailedCommit, failedCommitOf } from './failed-commit.ts';
+import { errorOfFailedCommit, failedCommitOf } from './failed-commit.ts';
 import type { Opening } from './idle-sessions.ts';
 import {
   hasLostDatabase,
@@ -16,7 +16,7 @@ import {
   OutcomeUnknown,
   TransactionLost,
 } from './outcomes.ts';
-import { newState, type SessionState } from './session-state.ts';
+import { type FailedCommit, newState, type SessionState } from './session-state.ts';
 import type { Sessions } from './sessions.ts';
 import { beginsReadOnly, mayCommit } from './statement-effects.ts';
 import {

@@ -1,11 +1,6 @@
 import { DqliteError } from '../base/errors.ts';
 import { OutcomeUnknown, TransactionLost } from './outcomes.ts';
-
-/**
- * The error of a failed COMMIT as plain data. A retry must get the same error, and it may reach
- * another session or another server.
- */
-export type FailedCommit = readonly [code: number | 'lost' | 'unknown', message: string];
+import type { FailedCommit } from './session-state.ts';
 
 /** Returns undefined for an error that no client is meant to see. */
 export function failedCommitOf(error: unknown): FailedCommit | undefined {

@@ -1,11 +1,16 @@
 import type { ResponseOf } from '../protocol/responses.ts';
-import type { FailedCommit } from './failed-commit.ts';
 
 /** The state of a client's SQL connection beside an open transaction: see the message `sessionState`. */
 export type SessionState = Omit<ResponseOf<'sessionState'>, 'kind'> & {
   /** The last statement was a COMMIT that failed and ended its transaction. */
   readonly failedCommit?: FailedCommit;
 };
+
+/**
+ * The error of a failed COMMIT as plain data. A retry must get the same error, and it may reach
+ * another session or another server.
+ */
+export type FailedCommit = readonly [code: number | 'lost' | 'unknown', message: string];
 
 /** The state of a new connection. */
 export const newState: SessionState = {

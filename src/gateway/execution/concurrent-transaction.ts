@@ -58,7 +58,7 @@ export class ConcurrentTransaction {
 
   /** The version that the transaction reads. */
   get snapshot(): Version {
-    return this.#file.version();
+    return this.#file().version();
   }
 
   /** A long read can run by itself on an SQL thread, because the transaction has changed nothing. */
@@ -73,7 +73,7 @@ export class ConcurrentTransaction {
    * lock nor conflict. If it can have the lock for free, that is better: a later write cannot fail.
    */
   get prefersSnapshot(): boolean {
-    if (this.#file.changedPages !== undefined) return false;
+    if (this.#file().changedPages !== undefined) return false;
     return !(this.#isUnchanged() && this.#context.writeAccess.isFree);
   }
 
@@ -92,7 +92,7 @@ export class ConcurrentTransaction {
         ? 'begin'
         : 'run';
     }
-    const { changedPages } = this.#file;
+    const { changedPages } = this.#file();
     if (action === 'rollback') return 'run';
     if (action === 'commit') return changedPages === undefined ? 'run' : 'commit';
     if (changedPages === undefined && replay.isFull) {
@@ -170,7 +170,7 @@ export class ConcurrentTransaction {
     return error;
   }
 
-  get #file(): Concurrent {
+  #file(): Concurrent {
     const { concurrent } = this.#context.connection;
     assertSession(concurrent !== undefined, 'a concurrent transaction is open');
     return concurrent;

@@ -102,7 +102,7 @@ export class Executor {
     cursor: ParameterCursor,
     dispose: (statement: Statement, isWholeText: boolean) => void,
   ): Steps<number> {
-    const thread = this.#thread;
+    const thread = this.#thread();
     if (thread !== undefined) {
       const steps = thread.execute({ sql: sql.subarray(offset), ...cursor.rest });
       const taken = yield* this.#statement(transactionControlOf(sql, offset), steps);
@@ -122,7 +122,7 @@ export class Executor {
   /** Whether the first statement from `offset` on is compiled on an SQL thread: it is long, or its transaction is there. */
   compilesElsewhere(sql: Uint8Array, offset: number): boolean {
     const { limits, sqlThreads } = this.#context;
-    if (this.#thread !== undefined) return true;
+    if (this.#thread() !== undefined) return true;
     if (sqlThreads === undefined || !isLongerThan(sql, offset, limits.maxTextBytesHere))
       return false;
     // Only comments can make a BEGIN long, and it has to run on the session's own connection.
@@ -152,7 +152,7 @@ export class Executor {
     return this.#statement(undefined, this.#replaceContent(make));
   }
 
-  get #thread(): TransactionThread | undefined {
+  #thread(): TransactionThread | undefined {
     const { state } = this.#context.transaction;
     return state.kind === 'onThread' ? state.thread : undefined;
   }
@@ -178,7 +178,7 @@ export class Executor {
     if (plan === 'begin') return yield* this.#beginConcurrent(call);
     if (plan === 'commit') return yield* this.#commitConcurrent(call);
     if (plan === 'lock') yield* this.#takeLock(call.statement.sql);
-    const thread = this.#thread;
+    const thread = this.#thread();
     if (thread === undefined) return (yield* this.#place(call, undefined)) ?? withoutRows;
     if (call.wantsRows) return yield* thread.query(textOf(call));
     yield* thread.execute(textOf(call));
@@ -290,7 +290,7 @@ export class Executor {
       }
       yield* this.#takeLock(sql);
     }
-    const thread = this.#thread;
+    const thread = this.#thread();
     if (thread !== undefined) return yield* thread.inspect(text);
     if (!transaction.isOpen) return (yield* inspectOnThread(context, text)).done;
     return yield* new MovedTransaction(context).start(sql, connection.version);

@@ -91,7 +91,7 @@ export class TransactionRecord {
 
   /** The compiler has refused the first statement of this text. That tells a concurrent transaction something of its schema. */
   failedToCompile(sql: Uint8Array, error: DqliteError): void {
-    if (!this.#isConcurrent) return;
+    if (!this.#isConcurrent()) return;
     const connection = this.#connection;
     // The compiler may have used a cached schema, without reading the page that has its version.
     connection.concurrent?.version();
@@ -121,12 +121,12 @@ export class TransactionRecord {
     if (!isIndependentOfData(error)) this.#transaction.limitValidation('none');
   }
 
-  get #isConcurrent(): boolean {
+  #isConcurrent(): boolean {
     return this.#transaction.state.kind === 'concurrent';
   }
 
   #mayRepeat(): boolean {
-    return this.#hasThreads || this.#isConcurrent;
+    return this.#hasThreads || this.#isConcurrent();
   }
 
   #preconditionsOf(statement: Statement, runsOn: Connection): Preconditions | undefined {
@@ -171,7 +171,7 @@ export class TransactionRecord {
     const isCheck =
       (isRead && !(isSeen && repeats && buffer.hasWritten)) ||
       (failure !== undefined && hasNoVersion);
-    if (isCheck && !this.#isConcurrent) return;
+    if (isCheck && !this.#isConcurrent()) return;
     const counts = isRead ? undefined : connection.counts();
     const text = {
       sql: statement.sql,
