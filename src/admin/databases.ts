@@ -54,7 +54,7 @@ export class Databases {
   /** Makes an empty database. */
   async create(name: string): Promise<void> {
     await LockedDatabase.with(this.#leader, name, async (locked) => {
-      if ((await this.#find(name)) !== undefined) throw existsAlready(name);
+      if (await this.#exists(name)) throw existsAlready(name);
       await locked.markCreated();
       await locked.commit();
     });
@@ -62,7 +62,7 @@ export class Databases {
 
   /** Deletes a database with everything in it. */
   async drop(name: string): Promise<void> {
-    await this.#existing(name);
+    await this.#checkExists(name);
     await LockedDatabase.with(this.#leader, name, async (locked) => {
       await locked.markDeleted();
       await locked.commit();
@@ -87,7 +87,7 @@ export class Databases {
 
   /** The bytes of an SQLite file with every write that was acknowledged before. */
   async *file(name: string): AsyncGenerator<Buffer> {
-    await this.#existing(name);
+    await this.#checkExists(name);
     const dumps = await this.#leader.repeating(() => this.#leader.openDumps());
     try {
       yield* withoutLog(await dumps.image(nameOfText(name)));
@@ -145,7 +145,8 @@ export class Databases {
   /** Gives back the space of what was deleted. Returns the size before and after. */
   async vacuum(name: string): Promise<{ before: number; after: number }> {
     const { signal } = this.#leader;
-    const before = await this.#existing(name);
+    const before = await this.#find(name);
+    if (before === undefined) throw doesNotExist(name);
     await this.#leader.withConnection(async (connection) => {
       const database = await DatabaseConnection.open(connection, name, signal);
       await database.exec('VACUUM', [], signal);
@@ -168,15 +169,24 @@ export class Databases {
     return (await this.#listed()).find((database) => database.name === name);
   }
 
-  async #existing(name: string): Promise<ListedDatabase> {
-    const found = await this.#find(name);
-    if (found === undefined) throw doesNotExist(name);
-    return found;
+  /** Asks about this database alone, which costs the same however many others there are. */
+  async #exists(name: string): Promise<boolean> {
+    try {
+      return (await askForSettings(this.#leader, name)) !== undefined;
+    } catch (error) {
+      // Older leaders can only list all databases.
+      if (error instanceof SettingsUnknown) return (await this.#find(name)) !== undefined;
+      throw error;
+    }
+  }
+
+  async #checkExists(name: string): Promise<void> {
+    if (!(await this.#exists(name))) throw doesNotExist(name);
   }
 
   async #checkNames(from: string, to: string): Promise<void> {
-    await this.#existing(from);
-    if ((await this.#find(to)) !== undefined) throw existsAlready(to);
+    await this.#checkExists(from);
+    if (await this.#exists(to)) throw existsAlready(to);
   }
 
   #tablesOf(name: string): Promise<number> {
@@ -224,7 +234,7 @@ export class Databases {
   /** Deletes a database if it has this content. False: the database has another one, or the cluster does not answer. */
   #dropUnchanged(name: string, content: bigint): Promise<boolean> {
     const attempt = async (locked: LockedDatabase): Promise<boolean> => {
-      if ((await this.#find(name)) === undefined) return true;
+      if (!(await this.#exists(name))) return true;
       if ((await locked.content()) !== content) return false;
       await locked.markDeleted();
       await locked.commit();

@@ -94,9 +94,15 @@ t.test(
       '/app/dump': 401,
       '/metrics': 404,
       '//metrics/': 404,
+      '/metrics?x': 404,
+      '/metrics_prod/dump': 401,
     })) {
       t.match(await ask(`https://${addresses.nginx}${path}`, { ca }), { status }, path);
     }
+    // The server answers before the body is sent, and nginx has not refused its length.
+    const upload = { ca, method: 'PUT', headers: { 'content-length': 2 ** 30 }, body: 'x' };
+    const file = `https://${addresses.nginx}/v1/namespaces/big/file`;
+    t.match(await ask(file, upload), { status: 401 }, 'nginx does not cap imports');
 
     const trust = [`SSL_CERT_FILE=${web.files.ca}`, `NODE_EXTRA_CA_CERTS=${web.files.ca}`];
     const loads = Object.entries(addresses).flatMap(([way, address]) =>

@@ -107,15 +107,25 @@ t.test('a transaction that begins as READONLY cannot write', async (t) => {
   t.strictSame(await first('reading', 'SELECT count(*) FROM t'), [0]);
 });
 
-t.test('a request that leaves a transaction open fails', async (t) => {
+t.test('a request that leaves a write uncommitted fails', async (t) => {
   await plain('open', 'CREATE TABLE t (v)');
   const missing = { status: 400, body: { code: 'MISSING_COMMIT', committed: undefined } };
   for (const sql of [
-    'BEGIN',
+    'BEGIN; PRAGMA user_version = 1; SELECT 1',
     'BEGIN; INSERT INTO t VALUES (1)',
     'SAVEPOINT a; SAVEPOINT b; INSERT INTO t VALUES (1); RELEASE b',
   ]) {
     t.match(await plain('open', sql), missing, sql);
+  }
+  for (const sql of [
+    'BEGIN',
+    'BEGIN; SELECT * FROM t',
+    'BEGIN IMMEDIATE; PRAGMA table_info(t); WITH a AS (SELECT 1) SELECT * FROM a',
+    'SAVEPOINT a; SAVEPOINT b; SELECT 1; RELEASE b',
+    'BEGIN; DELETE FROM t; COMMIT; BEGIN; SELECT 1',
+    'BEGIN; INSERT INTO t VALUES (1); ROLLBACK; SAVEPOINT a; SELECT 1',
+  ]) {
+    t.match(await plain('open', sql), { status: 200 }, sql);
   }
   t.match(await plain('open', 'SAVEPOINT a; INSERT INTO t VALUES (2); RELEASE a'), { status: 200 });
   t.match(await plain('open', 'INSERT INTO t VALUES (3); BEGIN; INSERT INTO t VALUES (4)'), {

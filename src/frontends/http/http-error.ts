@@ -24,3 +24,8 @@ export class HttpError extends Error {
 export function malformed(message: string): HttpError {
   return new HttpError(400, 'MALFORMED', message);
 }
+
+/** Repeats the message as `error`, the only field that clients of libSQL's first HTTP API read. */
+export function withErrorField({ code, details, message, status }: HttpError): HttpError {
+  return new HttpError(status, code, message, { ...details, error: message });
+}

@@ -12,8 +12,14 @@ t.test('a statement is answered with columns, exact values and counts', async (t
   t.match(await app.execute("INSERT INTO t VALUES (9, NULL, 1700000000123, x'00ff80')"), {
     affected_row_count: 1,
     last_insert_rowid: '9',
+    rows_written: 1,
   });
-  t.strictSame(await app.execute('SELECT *, 1e999 AS inf, ? AS nul FROM t', 'a\0b'), {
+  const { query_duration_ms: ms, ...result } = await app.execute(
+    'SELECT *, 1e999 AS inf, ? AS nul FROM t',
+    'a\0b',
+  );
+  t.ok(ms > 0);
+  t.strictSame(result, {
     cols: [
       { name: 'id', decltype: 'INTEGER' },
       { name: 'done', decltype: 'BOOLEAN' },
@@ -34,6 +40,8 @@ t.test('a statement is answered with columns, exact values and counts', async (t
     ],
     affected_row_count: 0,
     last_insert_rowid: null,
+    rows_read: 1,
+    rows_written: 0,
   });
 });
 
@@ -202,4 +210,34 @@ t.test('malformed requests are refused', async (t) => {
     { code: 'MALFORMED' },
     { code: 'MALFORMED' },
   ]);
+});
+
+t.test("libSQL's first API takes a list of statements, as one transaction", async (t) => {
+  const run = async (path: string, ...statements: unknown[]) => {
+    const { body, status } = await post(`${base}/${path}`, { statements });
+    return { status, text: body, body: JSON.parse(body) };
+  };
+  const blob = { base64: 'AP8' };
+  const { body, text } = await run(
+    'first',
+    'CREATE TABLE t (v UNIQUE)',
+    { q: 'INSERT INTO t VALUES (?), (?), (?)', params: [null, 'text', blob] },
+    { q: 'SELECT v, :a AS v, 2.0, 9007199254740993 FROM t', params: { a: true } },
+  );
+  t.match(body, [
+    { results: { columns: [], rows: [], rows_written: 0 } },
+    { results: { rows_read: 0, rows_written: 3, query_duration_ms: Number } },
+    { results: { columns: ['v', 'v'], rows: [[null, 1], ['text'], [blob]], rows_read: 3 } },
+  ]);
+  t.match(text, ',2.0,9007199254740993]', 'a float stays one, and an integer keeps its digits');
+  t.match(await run('db/first/', 'INSERT INTO t VALUES (1)', 'INSERT INTO t VALUES (1)'), {
+    status: 400,
+    body: { error: 'UNIQUE constraint failed: t.v', index: 1 },
+  });
+  t.match((await run('first', 'SELECT count(*) FROM t')).body, [{ results: { rows: [[3]] } }]);
+  t.match(await run('first', 'BEGIN', 'DELETE FROM t'), { body: { error: /COMMIT is missing/ } });
+  t.match(await run('first', { sql: 'SELECT 1' }), { status: 400, body: { message: /"q"/ } });
+  t.strictSame((await run('first')).body, []);
+  await run('', 'CREATE TABLE nameless (v)');
+  t.match(await run('default', 'SELECT * FROM nameless'), { status: 200 });
 });

@@ -1,9 +1,11 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
+import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 
 t.setTimeout(300_000);
@@ -78,9 +80,11 @@ t.test("version 1, and libSQL's rules for arguments", async (t) => {
   );
   const named = (...names: string[]) => names.map((name) => ({ name, value: { type: 'null' } }));
   t.match(await run({ sql: 'SELECT :a, @b', named_args: named('a', '@b') }), { status: 200 });
-  t.match(await run({ sql: 'SELECT :a', named_args: named('a', 'b') }), {
+  t.match(await run({ sql: 'SELECT :a', named_args: named('a', 'unused') }), { status: 200 });
+  t.match(await run({ sql: 'SELECT 1', named_args: named('unused') }), { status: 200 });
+  t.match(await run({ sql: 'SELECT :name', named_args: named('nmae') }), {
     status: 400,
-    body: /ARGS_INVALID.*no parameter b/,
+    body: /ARGS_INVALID.*no value for the parameter :name/,
   });
   t.match(await run({ ...statement('SELECT :a', 1, 2), named_args: named('a') }), {
     body: /ARGS_INVALID/,
@@ -124,4 +128,23 @@ t.test('an administrator creates, copies and drops databases', async (t) => {
   t.strictSame([await change('DELETE', 'optioned'), await change('DELETE', 'made')], [404, 200]);
   t.match(server.log(), /"audit":"database changed".*"kind":"drop"/);
   t.strictSame(errorLines(server), []);
+});
+
+t.test('work on one database never lists all of them', async (t) => {
+  const traced = await daemonFor(t, ['--trace', 'requests']);
+  const url = `http://${traced.address}/v1/namespaces`;
+  const steps = ['POST a/create', 'POST a/fork/b', 'GET b/file', 'DELETE a', 'DELETE b'];
+  for (const [method, path] of steps.map((step) => step.split(' '))) {
+    t.match(await ask(`${url}/${path}`, { method }), { status: 200 }, path);
+  }
+  const untilLogged = (line: RegExp) =>
+    until(
+      () => line.test(traced.log()),
+      () => traced.log(),
+    );
+  await ask(`${url}/last/create`, { method: 'POST' });
+  await untilLogged(/"database":"last"/);
+  t.notMatch(traced.log(), /\blist\b/i);
+  await dqlited(['database', 'list', '-s', traced.address]);
+  await untilLogged(/\blist\b/i);
 });

@@ -26,6 +26,16 @@ export function countsText({ lastInsertId, rowsAffected }: Ran): string {
   return `"affected_row_count":${rowsAffected},"last_insert_rowid":${rowid}`;
 }
 
+/**
+ * The statistics of a statement, as fields of a JSON object. SQLite does not count the rows that a
+ * statement visits, so `rows_read` has those that it returned.
+ * @param startedAt an instant of `performance.now`
+ */
+export function statisticsText({ rowsAffected }: Ran, rowCount: number, startedAt: number): string {
+  const durationMs = (performance.now() - startedAt).toFixed(3);
+  return `"rows_read":${rowCount},"rows_written":${rowsAffected},"query_duration_ms":${durationMs}`;
+}
+
 /** Collects the result of one statement. */
 export class ResultText implements RowsReader {
   readonly #size: AnswerSize;
@@ -33,6 +43,8 @@ export class ResultText implements RowsReader {
   /** The result up to its last row. */
   #pieces: string[] = [];
   #hasRows = false;
+  #rowCount = 0;
+  readonly #startedAt = performance.now();
 
   constructor(size: AnswerSize, wantsRows: boolean) {
     this.#size = size;
@@ -40,6 +52,7 @@ export class ResultText implements RowsReader {
   }
 
   take(rows: Rows): Promise<void> | void {
+    this.#rowCount += rows.rows.length;
     const isFirst = this.#pieces.length === 0;
     const head = isFirst ? enclosed('{"cols":', columnsText(rows), ',"rows":[') : '';
     const texts = this.#wantsRows ? rows.rows.map(rowText) : [];
@@ -53,13 +66,15 @@ export class ResultText implements RowsReader {
   restart(): boolean {
     this.#pieces = [];
     this.#hasRows = false;
+    this.#rowCount = 0;
     return true;
   }
 
   /** The result as JSON. */
   end(ran: Ran): Text {
     const begun = this.#pieces.length === 0 ? '{"cols":[],"rows":[' : joined(this.#pieces, '');
-    return enclosed('', begun, `],${countsText(ran)}}`);
+    const statistics = statisticsText(ran, this.#rowCount, this.#startedAt);
+    return enclosed('', begun, `],${countsText(ran)},${statistics}}`);
   }
 
   #add(piece: string): Promise<void> | undefined {

@@ -48,10 +48,8 @@ export function valueText(value: Value): Text {
       return '{"type":"null"}';
     case 'float':
       return `{"type":"float","value":${floatText(value.value)}}`;
-    case 'blob': {
-      const base64 = encodedText(encodedBytes(value.value, 'base64'), withoutPadding);
-      return enclosed('{"type":"blob","base64":"', base64, '"}');
-    }
+    case 'blob':
+      return enclosed('{"type":"blob","base64":"', base64Text(value.value), '"}');
     case 'text':
     case 'textWithNul':
     case 'iso8601':
@@ -69,6 +67,11 @@ export function stringText(text: string): Text {
     encodedText(text, (piece) => JSON.stringify(piece).slice(1, -1)),
     '"',
   );
+}
+
+/** Bytes in Base64 as libSQL writes it, without padding. */
+export function base64Text(bytes: Extract<Value, { type: 'blob' }>['value']): Text {
+  return encodedText(encodedBytes(bytes, 'base64'), withoutPadding);
 }
 
 function withoutPadding(base64: string): string {

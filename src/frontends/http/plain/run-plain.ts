@@ -1,30 +1,29 @@
-import { jsonText } from '../../../base/json.ts';
+import { transactionControlOf } from '../../../base/sql-kinds.ts';
 import type { Text } from '../../../formats/long-text.ts';
-import { type RowFormat, rowPrinter } from '../../../formats/row-printers.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
-import type { Value } from '../../../protocol/values.ts';
-import { inSlices } from '../../../runtime/slices/time-slice.ts';
+import { giveWay, inSlices, STEP_WORK } from '../../../runtime/slices/time-slice.ts';
 import { runBound } from '../../../sessions/bound-statement.ts';
 import type { ClientSession } from '../../../sessions/client-session.ts';
 import { runSteps } from '../../../sessions/run-steps.ts';
-import { noReader, type Ran, type Rows, type RowsReader } from '../../../sessions/wire-session.ts';
+import { mayWrite } from '../../../sessions/statement-effects.ts';
+import { noReader, type Rows, type RowsReader } from '../../../sessions/wire-session.ts';
 import type { AnswerSize } from '../sql/answer-size.ts';
 import { HeldText, type ResultTarget } from './answer-text.ts';
 import { failureAfterCommits, failureOfStatement, missingCommit } from './failure.ts';
+import { isJson, type ResultFormat, resultPrinter } from './result-printers.ts';
 import { beginOf, type Statements } from './statements.ts';
 
 /** A request for SQL, and how it is answered. */
 export interface PlainRequest {
   readonly session: ClientSession;
   readonly statements: Statements;
-  readonly format: RowFormat;
+  readonly format: ResultFormat;
   readonly size: AnswerSize;
 }
 
 /** Runs the only statement of a request, and writes its rows or what it has changed. @throws HttpError */
-export async function runOne(request: PlainRequest, target: ResultTarget): Promise<void> {
-  await runStatement(request, 0, target);
-  if (request.session.inTransaction) throw missingCommit();
+export function runOne(request: PlainRequest, target: ResultTarget): Promise<void> {
+  return runStatement(request, 0, target);
 }
 
 async function runStatement(
@@ -33,7 +32,7 @@ async function runStatement(
   target: ResultTarget,
 ): Promise<void> {
   const statement = statements.at(index);
-  let printer = rowPrinter(format, target);
+  let printer = resultPrinter(format, target);
   let columns: readonly string[] | undefined;
   const print = async (rows: Rows): Promise<void> => {
     if (columns === undefined) {
@@ -45,7 +44,7 @@ async function runStatement(
   const reader: RowsReader = {
     take: (rows) => size.whileSending(rows, () => print(rows)),
     restart() {
-      printer = rowPrinter(format, target);
+      printer = resultPrinter(format, target);
       columns = undefined;
       return target.restart();
     },
@@ -53,8 +52,7 @@ async function runStatement(
   try {
     size.begin(statement.sql);
     const ran = await runBound(session, statement, reader);
-    await printer.end();
-    if (columns?.length === 0) await writeCounts(ran, format, target);
+    await printer.end(ran);
   } catch (error) {
     throw await failureOfStatement(error, statements, index);
   }
@@ -68,7 +66,7 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
   const { format, session, size, statements } = request;
   const [opening, separator, closing] = isJson(format) ? ['[', ',\n', ']\n'] : ['', '\n\n', '\n'];
   const answer = new HeldText(size);
-  const begin = await inSlices(beginOf(statements));
+  const begin = statements.count > 1 ? await inSlices(beginOf(statements)) : undefined;
   const first = begin === undefined ? 0 : 1;
   let committed = 0;
   let marked = answer.mark;
@@ -95,35 +93,28 @@ export async function runSeveral(request: PlainRequest): Promise<Text> {
         return true;
       },
     });
-    if (session.inTransaction) throw missingCommit();
+    await checkCommitted(request, committed);
   } catch (error) {
     throw committed > 0 ? failureAfterCommits(error, committed) : error;
   }
-  return answer.end(closing);
+  return statements.count === 0 ? '[]\n' : answer.end(closing);
 }
 
-function isJson(format: RowFormat): boolean {
-  return format === 'json' || format === 'arrays';
-}
-
-async function writeCounts(ran: Ran, format: RowFormat, target: ResultTarget): Promise<void> {
-  const { lastInsertId, rowsAffected } = ran;
-  const counts: readonly (readonly [string, Value])[] = [
-    ['rowsAffected', { type: 'integer', value: rowsAffected }],
-    [
-      'lastInsertId',
-      rowsAffected > 0n ? { type: 'integer', value: lastInsertId } : { type: 'null' },
-    ],
-  ];
-  if (isJson(format)) {
-    const members = counts.map(
-      ([name, value]) => `${jsonText(name)}: ${'value' in value ? value.value : null}`,
-    );
-    await target.write(`{${members.join(', ')}}\n`);
-    return;
+/**
+ * The end of the request rolls back a transaction that is still open. That is an error only if it
+ * loses a write.
+ * @param first the first statement that is not committed
+ * @throws HttpError
+ */
+async function checkCommitted({ session, statements }: PlainRequest, first: number): Promise<void> {
+  if (!session.inTransaction) return;
+  let writes = false;
+  for (let i = first; i < statements.count; i++) {
+    const { sql } = statements.at(i);
+    const control = transactionControlOf(sql)?.action;
+    if (control === 'begin' || control === 'rollback') writes = false;
+    else if (control === undefined) writes ||= mayWrite(sql);
+    await giveWay(STEP_WORK + sql.length);
   }
-  const printer = rowPrinter(format, target);
-  await printer.begin(counts.map(([name]) => name));
-  await printer.row(counts.map(([, value]) => value));
-  await printer.end();
+  if (writes) throw missingCommit();
 }

@@ -1,15 +1,14 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { mainKeyword } from '../../../base/sql-kinds.ts';
 import { SqlLexer } from '../../../base/sql-lexer.ts';
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 import { firstInvalidByte, notUtf8 } from '../body/charset.ts';
 import { placeOf } from '../body/place.ts';
 import type { Script } from '../body/script.ts';
 import { HttpError, malformed } from '../http-error.ts';
+import { hidesSql } from './swallowed-sql.ts';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
-const SEMICOLON = 0x3b;
 
 /** Refuses a script that SQLite would not get as it was written. @throws HttpError */
 export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work<void> {
@@ -47,15 +46,8 @@ function mayHaveLostLineEnds(bytes: Buffer, headers: IncomingHttpHeaders): boole
   return isForm || isCurl || bytes.includes(CARRIAGE_RETURN);
 }
 
-/** Signs of SQL in a comment: its characters, a keyword in capitals, or one that is glued to a word or indented. */
-const signsOfSql = [
-  /[;=<>]|\)\s?,|,\s?\(/,
-  /(SELECT|INSERT|UPDATE|DELETE|CREATE|DROP|ALTER|COMMIT|FROM|WHERE|AND|OR|JOIN|LIMIT|BY|ON)\b/,
-  /(\S|\s\s|\t)(select|insert|update|delete|create|drop|alter|from|where|join|limit|(order|group) by)\s/,
-];
-
 /** So much of a comment is searched. */
-const SEARCHED_BYTES = 64 * 1024;
+const SEARCHED_BYTES = 16 * 1024;
 
 /** Whether the text ends with a `--` comment that may have had lines behind it. `SELECT 1 -- a note` does not. */
 function* endsInSwallowedSql(script: Script): Work<boolean> {
@@ -65,8 +57,5 @@ function* endsInSwallowedSql(script: Script): Work<boolean> {
   while (lexer.nextOfAnyKind() && lexer.end < bytes.length) yield STEP_WORK;
   const comment = bytes.toString('latin1', lexer.start, lexer.start + SEARCHED_BYTES);
   if (!comment.startsWith('--')) return false;
-  if (count === 0 || signsOfSql.some((sign) => sign.test(comment))) return true;
-  // Without their last lines these statements change other rows, so no doubt is allowed.
-  const keyword = bytes[end - 1] === SEMICOLON ? '' : mainKeyword(bytes, script.startOf(count - 1));
-  return keyword === 'UPDATE' || keyword === 'DELETE';
+  return count === 0 || hidesSql(comment);
 }

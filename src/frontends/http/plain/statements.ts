@@ -15,6 +15,7 @@ import {
 } from '../body/values.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
+import type { Fields } from '../libsql/input.ts';
 import { checkScript } from './script-checks.ts';
 
 /** The statements of a request. */
@@ -23,7 +24,20 @@ export interface Statements {
   at(index: number): Bound;
   /** The text in which they stand. Undefined: they have come one by one, in JSON. */
   readonly script: Script | undefined;
+  /** They have come as `{"statements": […]}`, the first HTTP API of libSQL's server. */
+  readonly isLibsql: boolean;
 }
+
+/** What the fields of a statement are called in JSON. */
+interface FieldNames {
+  readonly sql: string;
+  readonly args: string;
+}
+
+const fieldNames = {
+  own: { sql: 'sql', args: 'args' },
+  libsql: { sql: 'q', args: 'params' },
+} as const;
 
 /** @throws HttpError */
 export async function statementsFrom(
@@ -36,7 +50,7 @@ export async function statementsFrom(
       ? fromJson(await parseJson(body, exchange.memory), exchange)
       : fromText(body, maxStatementBytes, exchange),
   );
-  if (statements.count > 0) return statements;
+  if (statements.count > 0 || statements.isLibsql) return statements;
   throw malformed('the request has no SQL statement: send one as its body');
 }
 
@@ -55,7 +69,8 @@ function* fromText(body: Buffer, maxStatementBytes: number, exchange: Exchange):
   if (values.length > 0 && count > 1) {
     throw malformed('parameters in the URL need a single statement: send several ones as JSON');
   }
-  return { count, script, at: (i) => ({ sql: script.sqlOf(i), values, named: noNames }) };
+  const at = (i: number): Bound => ({ sql: script.sqlOf(i), values, named: noNames });
+  return { count, script, isLibsql: false, at };
 }
 
 /** The texts of `?arg=`. @throws HttpError */
@@ -69,24 +84,30 @@ export function valuesInUrl({ query, request }: Exchange): Value[] {
   return args.map(textValue);
 }
 
-/** A text, an object with `sql` and `args`, or an array of these. */
+/** A text, an object with `sql` and `args`, or an array of these. Or libSQL's list, with `q` and `params`. */
 function* fromJson(json: unknown, { memory }: Exchange): Work<Statements> {
   const all: Bound[] = [];
-  for (const one of Array.isArray(json) ? json : [json]) {
-    const statement = yield* statementFrom(typeof one === 'string' ? { sql: one } : (one ?? {}));
+  const { sql, statements } = Object(json);
+  const isLibsql = sql === undefined && statements !== undefined;
+  const names = isLibsql ? fieldNames.libsql : fieldNames.own;
+  if (isLibsql && !Array.isArray(statements)) throw malformed('"statements" must be an array');
+  for (const one of isLibsql ? statements : Array.isArray(json) ? json : [json]) {
+    const fields = typeof one === 'string' ? { [names.sql]: one } : (one ?? {});
+    const statement = yield* statementFrom(fields, names);
     memory.take(memoryOf(statement));
     all.push(statement);
     yield STEP_WORK + statement.sql.length;
   }
-  return { count: all.length, script: undefined, at: (i) => all[i] as Bound };
+  return { count: all.length, script: undefined, isLibsql, at: (i) => all[i] as Bound };
 }
 
-function* statementFrom({ sql, args = [] }: { sql?: unknown; args?: unknown }): Work<Bound> {
+function* statementFrom(fields: Fields, names: FieldNames): Work<Bound> {
+  const { [names.sql]: sql, [names.args]: args = [] } = fields;
   if (typeof sql !== 'string') {
-    throw malformed('a statement is a text, or an object with the text "sql"');
+    throw malformed(`a statement is a text, or an object with the text "${names.sql}"`);
   }
   if (typeof args !== 'object' || args === null || args instanceof NumberLiteral) {
-    throw malformed('"args" is an array, or an object with the names of the parameters');
+    throw malformed(`"${names.args}" is an array, or an object with the names of the parameters`);
   }
   const given: readonly unknown[] = Array.isArray(args) ? args : Object.values(args);
   checkValueCount(given.length);
