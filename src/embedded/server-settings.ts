@@ -107,6 +107,12 @@ export interface ServerSettings {
    */
   readonly jwtKeyFile?: string | readonly string[];
   /**
+   * Audiences that stand for this cluster in the claim aud of a token.
+   * A token without that claim is accepted in any case.
+   * Default: none: tokens with the claim aud are refused
+   */
+  readonly jwtAudience?: string | readonly string[];
+  /**
    * Certificate for the address of --http, with those that lead to its CA.
    * Default: that of --tls-cert
    */

@@ -132,7 +132,7 @@ export class FrontEnds {
   async #createHttp(): Promise<HttpServer> {
     const { config, logger, version } = this.#deps;
     const { gateway, invitations, operations, resources, subscriptions } = this.#modules;
-    const { access, dial, identity } = resources;
+    const { access, dial, identity, tls } = resources;
     const { createHttpServer } = await import('../frontends/http/create-http-server.ts');
     await operations.loadMetrics();
     const server = {
@@ -147,6 +147,7 @@ export class FrontEnds {
       subscriptions,
       version,
     };
-    return createHttpServer({ server, address: identity.address });
+    const requiresTls = tls?.required === true;
+    return createHttpServer({ server, address: identity.address, requiresTls });
   }
 }

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { DqliteError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
-import type { Identity } from '../../gateway/ports/access.ts';
+import { type Identity, isShutOut, shutOutError } from '../../gateway/ports/access.ts';
 import type { Output } from '../../gateway/ports/output.ts';
 import type { RequestLoop } from '../../gateway/request-loop.ts';
 import type { ClientStage } from '../../gateway/sessions/input.ts';
@@ -73,6 +73,9 @@ export class ClientConnection implements Accepted, GroupMember, Output {
   /** An answer that leaves together with those to other clients. */
   #waiting: Uint8Array | undefined;
   #receivedCount = 0;
+  /** The identity of a client that came without rights. It keeps its connection, to log in. */
+  #stranger: Identity | undefined;
+  #wasShutOut = false;
   readonly #onClose = (): void => this.#requests?.close();
 
   /** @param accepted a socket that was accepted with `pauseOnConnect`. Use `socket` instead of it after this call. */
@@ -173,6 +176,23 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     socket.once('close', () => clearTimeout(timer));
   }
 
+  /**
+   * Ends the session of a client whose token, password or entry in the access file has ended, and
+   * with it the transaction. Call it every second. A running request gets one more period to finish.
+   */
+  checkCredential(): void {
+    const session = this.#requests?.session;
+    if (session === undefined || session.ended) return;
+    const { identity, task } = session;
+    const wasShutOut = this.#wasShutOut;
+    this.#wasShutOut = identity !== this.#stranger && isShutOut(identity);
+    if (!this.#wasShutOut || (task.busy && !wasShutOut)) return;
+    const error = shutOutError(identity);
+    session.login.audit('refused', { reason: error.message });
+    // In the middle of a request the error would claim that nothing was executed.
+    session.end(task.busy ? undefined : error);
+  }
+
   becomePeer(peer: RequestOf<'connect'>, rest: Buffer): void {
     this.#deps.adoptPeer(this.#release(), peer, rest, this.#origin);
   }
@@ -184,7 +204,9 @@ export class ClientConnection implements Accepted, GroupMember, Output {
     if (protocol === 'dqlite') {
       const refusal = this.#deps.refusalOf(this.#origin);
       if (refusal !== undefined) return this.#refuse(refusal);
-      this.#requests = this.#deps.gateway.accept(this, this.#deps.identify(this.#origin));
+      const identity = this.#deps.identify(this.#origin);
+      if (isShutOut(identity)) this.#stranger = identity;
+      this.#requests = this.#deps.gateway.accept(this, identity);
       this.#requests.session.trace?.connected(this.client);
       return this.#requests;
     }

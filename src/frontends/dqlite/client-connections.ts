@@ -9,6 +9,8 @@ import { OtherProtocols, type OtherProtocolsDependencies } from './other-protoco
 const POLL_MS = 10;
 /** Clients count as quiet when they have sent nothing for this time. */
 const QUIET_MS = 100;
+/** How often the credentials of clients are checked between their requests. */
+const CREDENTIAL_CHECK_MS = 1000;
 
 /** The dependencies of `ClientConnections`. */
 export type ClientConnectionsDependencies = Omit<
@@ -21,6 +23,7 @@ export type ClientConnectionsDependencies = Omit<
 export class ClientConnections {
   readonly #deps: ClientConnectionDependencies;
   readonly #open = new Set<ClientConnection>();
+  readonly #timer: NodeJS.Timeout | undefined;
 
   constructor(deps: ClientConnectionsDependencies) {
     const accept = (socket: Socket, origin: ClientOrigin) => this.accept(socket, origin);
@@ -31,6 +34,9 @@ export class ClientConnections {
       refusalOf: (origin) => others.refusalOf(origin),
       speaksOther: (...connection) => others.serve(...connection),
     };
+    // Otherwise a certificate is the only credential, and `TlsAcceptor` watches that.
+    if (deps.hasUsers)
+      this.#timer = setInterval(() => this.#checkCredentials(), CREDENTIAL_CHECK_MS).unref();
   }
 
   /** Serves a socket that was accepted with `pauseOnConnect`. */
@@ -57,8 +63,13 @@ export class ClientConnections {
 
   /** Reads no more requests. Resolves when all requests that were read are answered, or at `deadline`. */
   async finishRequests(deadline: number): Promise<void> {
+    clearInterval(this.#timer);
     for (const connection of this.#open) connection.stopReading();
     await until(() => !this.#busy(), deadline);
+  }
+
+  #checkCredentials(): void {
+    for (const connection of this.#open) connection.checkCredential();
   }
 
   #busy(): boolean {

@@ -9,10 +9,12 @@ export interface HttpOptions {
   readonly server: ServerView;
   /** The address of this server. */
   readonly address: string;
+  /** The server has a certificate, and --tls is not `optional`. */
+  readonly requiresTls: boolean;
 }
 
 /** Makes the HTTP server of a daemon. */
-export function createHttpServer({ server, address }: HttpOptions): HttpServer {
+export function createHttpServer({ server, address, requiresTls }: HttpOptions): HttpServer {
   const { config, logger } = server;
   const endpoint = parseAddress(address);
   const ownName = endpoint !== undefined && 'host' in endpoint ? [endpoint.host.toLowerCase()] : [];
@@ -23,7 +25,8 @@ export function createHttpServer({ server, address }: HttpOptions): HttpServer {
     maxBodyBytes: config.maxMessageSize,
     memory: server.gateway.shared.clientMemory,
     site: { hosts, origins: config.httpOrigin ?? [] },
-    login: new HttpLogin(server.access, new TrustedProxies(config.trustedProxy)),
+    login: new HttpLogin(server.access, new TrustedProxies(config.trustedProxy), requiresTls),
+    limits: server.gateway.shared.limits,
     logger,
   });
 }

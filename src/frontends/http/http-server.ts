@@ -1,17 +1,18 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Logger } from '../../base/logger.ts';
-import { type Identity, stranger } from '../../gateway/ports/access.ts';
+import { stranger } from '../../gateway/ports/access.ts';
+import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
 import { type ClientOrigin, originOf } from '../dqlite/client-origin.ts';
 import { Exchange } from './exchange.ts';
 import { HeldMemory } from './held-memory.ts';
-import { HttpError } from './http-error.ts';
+import { HttpError, withErrorField } from './http-error.ts';
 import type { HttpLogin } from './login.ts';
 import { admitListedPage, refuseForeignPages, type Site } from './origin.ts';
+import { RequestWatch } from './request-watch.ts';
 import { type Match, type Place, type Route, Router } from './route.ts';
 import { SafeResponse } from './safe-response.ts';
-import { isSubscription } from './subscriptions/subscribe.ts';
 import {
   refuseUpgrade,
   type Upgraded,
@@ -27,28 +28,30 @@ export interface HttpServerDependencies {
   readonly memory: ClientMemory;
   readonly site: Site;
   readonly login: HttpLogin;
+  readonly limits: Pick<SessionLimits, 'maxStalledQueryMs'>;
   readonly logger: Logger;
 }
 
 /** An idle connection is closed after this time. Clients learn it from the header `Keep-Alive`. */
 const KEEP_ALIVE_MS = 60_000;
-/** How long the head of a request, and its body, may take to arrive. */
-const ARRIVAL_MS = { head: 90_000, body: 300_000 } as const;
-/** How often connections are checked for these times, and for the end of their tokens. */
+/** How long the head of a request may take to arrive. */
+const HEAD_MS = 90_000;
+/** How often connections are checked for timeouts, and for the end of their credentials. */
 const CHECK_MS = 1000;
 /** A request may take this much memory without counting, as its connection does. */
 const UNCOUNTED_BYTES = 8 * 1024;
 /** How often `finishRequests` looks whether all requests are answered. */
 const POLL_MS = 10;
 
+/** The statuses with which a client is turned away, whatever its request says. */
+const refusals: ReadonlySet<number> = new Set([401, 403, 413, 421, 429]);
+
 interface Connection {
   readonly origin: ClientOrigin;
-  /** When the last answer ended, or the connection began. With a request: when its head arrived. */
+  /** When the last answer ended, or the connection began. */
   since: number;
-  /** The answer that is not complete yet. */
-  response: ServerResponse | undefined;
-  /** Of the client that gets this answer. */
-  identity: Identity | undefined;
+  /** The requests whose answers are not complete yet. A client that pipelines has several. */
+  readonly requests: Set<RequestWatch>;
   webSocket: Upgraded | undefined;
 }
 
@@ -71,6 +74,8 @@ export class HttpServer {
       keepAliveTimeout: KEEP_ALIVE_MS,
       ServerResponse: SafeResponse,
     });
+    // Otherwise Node drops the requests of a client that has closed its side: see `accept`.
+    Object.assign(this.#server, { httpAllowHalfOpen: true });
     this.#server.on('request', (request, response) => void this.#serve(request, response));
     this.#server.on('upgrade', (request, _socket, head) => this.#upgrade(request, head));
     this.#timer = setInterval(() => this.#checkConnections(), CHECK_MS).unref();
@@ -78,30 +83,34 @@ export class HttpServer {
 
   /** Serves a connection. Bytes that were read from it already must have been put back with `unshift`. */
   accept(socket: Socket, origin: ClientOrigin): void {
+    const requests = new Set<RequestWatch>();
     this.#connections.set(socket, {
       origin,
       since: performance.now(),
-      response: undefined,
-      identity: undefined,
+      requests,
       webSocket: undefined,
     });
     socket.once('close', () => this.#connections.delete(socket));
     this.#server.emit('connection', socket);
+    socket.allowHalfOpen = true;
+    socket.once('end', () => {
+      if (![...requests].some((request) => request.outlastsEndOfInput())) socket.end();
+    });
     socket.resume();
   }
 
   /** Whether a request of this connection is not answered yet, or it is the WebSocket of a client that has logged in. */
   isBusy(socket: Socket): boolean {
     const connection = this.#connections.get(socket);
-    return connection?.response !== undefined || connection?.webSocket?.isAdmitted === true;
+    return (connection?.requests.size ?? 0) > 0 || connection?.webSocket?.isAdmitted === true;
   }
 
   /** Closes each connection after its present request. Resolves when all are answered, or at `deadline`. */
   async finishRequests(deadline: number): Promise<void> {
     this.#stopping = true;
     for (const { webSocket } of this.#connections.values()) webSocket?.finish();
-    const isBusy = ({ response, webSocket }: Connection) =>
-      response !== undefined || webSocket?.isBusy === true;
+    const isBusy = ({ requests, webSocket }: Connection) =>
+      requests.size > 0 || webSocket?.isBusy === true;
     while ([...this.#connections.values()].some(isBusy) && performance.now() < deadline) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
@@ -110,7 +119,8 @@ export class HttpServer {
   }
 
   async #serve(request: IncomingMessage, response: SafeResponse): Promise<void> {
-    const connection = this.#track(request, response);
+    const watch = new RequestWatch(response);
+    const connection = this.#track(watch, response);
     const memory = new HeldMemory(this.#deps.memory, UNCOUNTED_BYTES);
     try {
       const { login, maxBodyBytes, site } = this.#deps;
@@ -124,7 +134,7 @@ export class HttpServer {
       if (route.needs === 'admin' && identity.rights?.changesCluster === false) {
         throw new HttpError(403, 'NOT_ALLOWED', `${identity.name} may not change the cluster`);
       }
-      if (connection !== undefined) connection.identity = identity;
+      if (sender !== undefined) watch.identity = identity;
       await route.handle(
         new Exchange({ request, response, names, identity, sender, memory }, maxBodyBytes),
       );
@@ -142,7 +152,7 @@ export class HttpServer {
     // Node has taken its own listener away. `close` follows.
     socket.on('error', () => {});
     // The frames would be mixed with an answer that is under way.
-    if (connection === undefined || connection.response !== undefined || this.#stopping) {
+    if (connection === undefined || connection.requests.size > 0 || this.#stopping) {
       socket.destroy();
       return;
     }
@@ -157,14 +167,12 @@ export class HttpServer {
     }
   }
 
-  #track(request: IncomingMessage, response: ServerResponse): Connection | undefined {
-    const connection = this.#connections.get(request.socket);
+  #track(watch: RequestWatch, response: ServerResponse): Connection | undefined {
+    const connection = this.#connections.get(response.req.socket);
     if (connection === undefined) return undefined;
-    connection.response = response;
-    connection.identity = undefined;
-    connection.since = performance.now();
+    connection.requests.add(watch);
     response.once('close', () => {
-      if (connection.response === response) connection.response = undefined;
+      connection.requests.delete(watch);
       connection.since = performance.now();
     });
     if (this.#stopping) response.setHeader('connection', 'close');
@@ -181,7 +189,11 @@ export class HttpServer {
   }
 
   #fail(request: IncomingMessage, response: ServerResponse, error: unknown): void {
-    const { status, code, details, message } = this.#told(request, error);
+    const told = this.#told(request, error);
+    // A refused request was not read, so it may be one of that API.
+    const { status, code, details, message } = refusals.has(told.status)
+      ? withErrorField(told)
+      : told;
     if (response.headersSent) {
       // The client must not take the start of the answer for the whole.
       response.destroy();
@@ -197,14 +209,11 @@ export class HttpServer {
 
   #checkConnections(): void {
     const now = performance.now();
-    for (const [socket, { identity, response, since, webSocket }] of this.#connections) {
+    const { maxStalledQueryMs } = this.#deps.limits;
+    for (const [socket, { requests, since, webSocket }] of this.#connections) {
       if (webSocket !== undefined) webSocket.tick();
-      else if (response?.req.complete !== true) {
-        if (now - since > ARRIVAL_MS[response === undefined ? 'head' : 'body']) socket.destroy();
-      } else if (response.headersSent && identity?.proof === 'token' && !identity.rights?.known) {
-        // A client that reads slowly must not get rows for longer than its token lasts.
-        if (!isSubscription(response)) socket.destroy();
-      }
+      else if (requests.size === 0 && now - since > HEAD_MS) socket.destroy();
+      for (const request of requests) if (request.mustEnd(now, maxStalledQueryMs)) socket.destroy();
     }
   }
 }

@@ -1,8 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { DqliteError } from '../../base/errors.ts';
-import { anybody, type Identity, type Login } from '../../gateway/ports/access.ts';
+import { anybody, type Identity, isShutOut, type Login } from '../../gateway/ports/access.ts';
 import type { ClientAccess } from '../../security/access/client-access.ts';
 import type { ClientOrigin } from '../dqlite/client-origin.ts';
+import { clientIn, type ForwardedClient } from './forwarded-client.ts';
 import { HttpError } from './http-error.ts';
 import { isEncrypted } from './origin.ts';
 import { TrustedProxies } from './proxies.ts';
@@ -18,16 +19,21 @@ export interface Sender {
   readonly mustLogIn: boolean;
   /** The password or the token in the header `Authorization`. */
   readonly credential: string | undefined;
+  /** The client for which the sender claims to forward this request. */
+  readonly actsFor: ForwardedClient | undefined;
 }
 
 /** Finds out who sends HTTP requests. */
 export class HttpLogin {
   readonly #access: ClientAccess;
   readonly #proxies: TrustedProxies;
+  readonly #requiresTls: boolean;
   /** Clients that need no password, by their connections. */
   readonly #known = new WeakMap<ClientOrigin, Identity>();
 
-  constructor(access: ClientAccess, proxies = new TrustedProxies()) {
+  /** @param requiresTls the server has a certificate, and --tls is not `optional` */
+  constructor(access: ClientAccess, proxies = new TrustedProxies(), requiresTls = false) {
+    this.#requiresTls = requiresTls;
     this.#access = access;
     this.#proxies = proxies;
   }
@@ -58,7 +64,7 @@ export class HttpLogin {
       ? `${forwardedFor}:0`
       : (forwardedFor ?? origin.address);
     const credential = /^(?:Basic|Bearer) +(\S+) *$/i.exec(headers.authorization ?? '')?.[1];
-    return { origin, address, forwardedFor, mustLogIn, credential };
+    return { origin, address, forwardedFor, mustLogIn, credential, actsFor: clientIn(headers) };
   }
 
   /**
@@ -68,8 +74,8 @@ export class HttpLogin {
   async identify(sender: Sender, credential = sender.credential): Promise<Identity> {
     // Without users and keys a client may send a credential that only other servers need.
     const logsIn = credential !== undefined && this.#access.takesLogins;
-    const identity = logsIn ? await this.#logIn(credential, sender) : this.#byConnection(sender);
-    if (identity === undefined || identity.rights?.known === false) throw this.#loginNeeded();
+    const identity = logsIn ? await this.#logIn(credential, sender) : this.#withoutLogin(sender);
+    if (identity === undefined || isShutOut(identity)) throw this.#loginNeeded();
     return identity;
   }
 
@@ -83,10 +89,21 @@ export class HttpLogin {
     }
   }
 
+  #withoutLogin(sender: Sender): Identity | undefined {
+    const identity = this.#byConnection(sender);
+    const { actsFor } = sender;
+    if (identity === undefined || actsFor === undefined) return identity;
+    // A client that may do everything could as well connect as a server.
+    const isServer = identity.rights?.speaksRaft ?? true;
+    return isServer ? this.#access.identifyForwarded(actsFor) : identity;
+  }
+
   #byConnection({ mustLogIn, origin }: Sender): Identity | undefined {
     if (mustLogIn) return undefined;
-    const { tls } = origin;
-    if (!this.#access.isRestricted && tls === undefined) return anybody;
+    const { tls, transport } = origin;
+    // The port of --http takes plain connections also where the main port refuses them.
+    const mayBePlain = !this.#requiresTls || transport === 'thread';
+    if (!this.#access.isRestricted && tls === undefined && mayBePlain) return anybody;
     if (!this.#access.isRestricted && tls?.certificate === undefined) {
       throw new HttpError(
         401,

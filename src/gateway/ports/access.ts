@@ -22,11 +22,29 @@ export interface Identity {
   readonly rights: Rights | undefined;
   /** With a token: everything that it allows, as the JSON of a `Grant`. */
   readonly grant?: string;
+  /** With a password: differs for each password that the user has had. */
+  readonly revision?: string | undefined;
+}
+
+/** Tells who a client is, on every server alike. A user stays the same with a new password. */
+export function holderKey({ grant, name, proof }: Identity): string {
+  return `${proof}\0${grant ?? name}`;
 }
 
 /** Clients with the same key have the same rights at every moment. Only such clients may share a session. */
-export function clientKey({ grant, name, proof }: Identity): string {
-  return `${proof}\0${grant ?? name}`;
+export function clientKey(identity: Identity): string {
+  const { revision } = identity;
+  return revision === undefined ? holderKey(identity) : `${holderKey(identity)}\0${revision}`;
+}
+
+/** Whether a client may do nothing at all. One that was admitted has lost its credential, or its entry. */
+export function isShutOut({ rights }: Identity): boolean {
+  return rights?.known === false;
+}
+
+/** The error for a client that `isShutOut`. */
+export function shutOutError({ name, proof }: Identity): DqliteError {
+  return DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
 }
 
 /** What somebody may do with a database. Who may write may also read. */
@@ -147,9 +165,7 @@ export function checkRequest(identity: Identity, request: Request): void {
   const { name, rights } = identity;
   const need = needs[request.kind];
   if (rights === undefined || need === 'nothing') return;
-  if (!rights.known) {
-    throw DqliteError.refusal(identity.proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
-  }
+  if (!rights.known) throw shutOutError(identity);
   if (need === 'cluster' && !rights.changesCluster) {
     const isSetting = request.kind === 'changeSetting';
     throw DqliteError.refusal(isSetting ? 'mayNotChangeSettings' : 'mayNotChangeCluster', name);

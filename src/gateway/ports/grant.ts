@@ -41,6 +41,17 @@ export class TokenIdentity implements Identity {
   }
 }
 
+/**
+ * The rights of a token without its expiry and its key, for the sessions of a connection that can
+ * renew its token. The connection itself must end them when its latest token ends. Other
+ * identities are returned as they are.
+ */
+export function renewable(identity: Identity): Identity {
+  const grant = identity.grant === undefined ? undefined : parseGrant(identity.grant);
+  if (grant === undefined) return identity;
+  return new TokenIdentity({ ...grant, expiresAtMs: null, key: '' }, () => true);
+}
+
 /** Reads `Identity.grant`. Undefined: the text is none. */
 export function parseGrant(text: string): Grant | undefined {
   try {

@@ -173,6 +173,9 @@ function checkTogether(settings: Settings, problems: string[]): void {
       '--trusted-proxy needs --access or --jwt-key-file: the clients of a proxy must log in',
     );
   }
+  if (settings.jwtAudience !== undefined && settings.jwtKeyFile === undefined) {
+    problems.push('--jwt-audience is for signed tokens: add --jwt-key-file');
+  }
   if (settings.join?.includes(settings.address)) {
     problems.push(
       `--join names this server's own address ${settings.address}: name another server`,

@@ -47,6 +47,13 @@ export const webSettings = {
     doc: 'Ed25519 public keys that sign the tokens of clients: see docs/security.md',
     note: 'Data then needs a token, a password or a certificate, also on this machine.',
   }),
+  jwtAudience: optional({
+    kind: listOf('NAME', 'audiences like https://db.example.com', (text) => text || undefined),
+    unset: 'none: tokens with the claim aud are refused',
+    group: 'security',
+    doc: 'Audiences that stand for this cluster in the claim aud of a token',
+    note: 'A token without that claim is accepted in any case.',
+  }),
   httpTlsCert: optional({
     kind: path('FILE'),
     unset: 'that of --tls-cert',

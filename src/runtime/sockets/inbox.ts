@@ -14,6 +14,10 @@ export class Inbox {
     this.#receive = receive;
   }
 
+  get isEmpty(): boolean {
+    return this.#bytes === undefined;
+  }
+
   add(bytes: Buffer): void {
     this.#bytes = this.#bytes === undefined ? bytes : Buffer.concat([this.#bytes, bytes]);
   }

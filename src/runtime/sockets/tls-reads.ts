@@ -14,6 +14,9 @@ import { descriptorOf } from './socket-handle.ts';
 import { binding } from './stream-binding.ts';
 import { type TlsHandle, tlsHandleOf } from './tls-handle.ts';
 
+/** libuv's UV_EOF. */
+const END_OF_STREAM = -4095;
+
 const nothing = Buffer.alloc(0);
 /** All connections share this memory: the decrypted bytes of one read are copied before the next read. */
 const decrypted = Buffer.allocUnsafeSlow(64 * 1024);
@@ -61,6 +64,8 @@ class TlsReading implements Reading, BatchMember {
   /** Undefined: Node reads the connection. */
   #native: { readonly batched: BatchedSocket; readonly records: TlsRecords } | undefined;
   #isHandedOver = false;
+  /** The client sends nothing more. */
+  #hasEnded = false;
 
   constructor({ batching, socket, handle, receive }: TlsReadingDependencies) {
     this.socket = socket;
@@ -74,6 +79,7 @@ class TlsReading implements Reading, BatchMember {
     handle.onread = () => {
       const count = binding?.streamBaseState[binding.kReadBytesOrError] ?? 0;
       if (count > 0) this.#decryptedByNode(copyToSlab(decrypted, 0, count));
+      else if (count === END_OF_STREAM) this.#endSoon();
       else readByStream.call(handle);
     };
     if (batching !== undefined) this.#joinBatch(batching, socket);
@@ -92,6 +98,7 @@ class TlsReading implements Reading, BatchMember {
   resume(): void {
     this.#inbox.resume();
     this.#start();
+    if (this.#hasEnded) this.#endSoon();
   }
 
   readNow(): Buffer | undefined {
@@ -109,6 +116,7 @@ class TlsReading implements Reading, BatchMember {
     this.socket.pause();
     const rest = this.#inbox.take();
     if (rest.length > 0) this.#push(rest);
+    if (this.#hasEnded) this.#endSoon();
     return this.socket;
   }
 
@@ -125,8 +133,7 @@ class TlsReading implements Reading, BatchMember {
       this.socket.destroy(error as Error);
       return;
     }
-    // The requests that came before close_notify are answered first, as they are in plain text.
-    if (records.hasEnded()) setImmediate(endStream, this.socket);
+    if (records.hasEnded()) this.#endSoon();
   }
 
   deliver(): void {
@@ -134,7 +141,19 @@ class TlsReading implements Reading, BatchMember {
   }
 
   ended(error: Error | undefined): void {
-    endStream(this.socket, error);
+    if (error === undefined) this.#endSoon();
+    else endStream(this.socket, error);
+  }
+
+  /**
+   * TLS delivers close_notify together with the requests before it. Those are answered first, as on
+   * a plain connection, where the end of the stream comes in a later turn, and never during a pause.
+   */
+  #endSoon(): void {
+    this.#hasEnded = true;
+    setImmediate(() => {
+      if (this.#inbox.isEmpty && !this.socket.destroyed) endStream(this.socket);
+    });
   }
 
   #decryptedByNode(bytes: Buffer): void {

@@ -71,7 +71,7 @@ export class Access {
    * @param password the client has shown it: another one in the file takes all rights away
    */
   identify(name: string, proof: Identity['proof'], password?: PasswordHash): Identity {
-    return new NamedIdentity(name, proof, () => {
+    return new NamedIdentity({ name, proof, revision: password?.salt.toString('hex') }, () => {
       const entry = this.#entries.get(name);
       const isValid = password === undefined || entry?.password?.text === password.text;
       return isValid && entry !== undefined ? entry.rights : noRights;
@@ -139,9 +139,11 @@ export class Access {
 class NamedIdentity implements Identity {
   readonly name: string;
   readonly proof: Identity['proof'];
+  readonly revision: string | undefined;
   readonly #presentRights: () => Rights;
 
-  constructor(name: string, proof: Identity['proof'], presentRights: () => Rights) {
+  constructor({ name, proof, revision }: Omit<Identity, 'rights'>, presentRights: () => Rights) {
+    this.revision = revision;
     this.name = name;
     this.proof = proof;
     this.#presentRights = presentRights;

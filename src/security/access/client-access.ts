@@ -28,6 +28,8 @@ export interface AccessSettings {
   readonly access: string | undefined;
   /** The files with the keys that sign tokens, if there are any. */
   readonly jwtKeyFile?: readonly string[] | undefined;
+  /** The audiences that tokens may name. */
+  readonly jwtAudience?: readonly string[] | undefined;
   readonly maxWrongPasswords: number;
 }
 
@@ -48,7 +50,12 @@ export class ClientAccess {
    * @throws UsageError when a file cannot be used
    */
   static async open(
-    { access: path, jwtKeyFile, maxWrongPasswords }: AccessSettings,
+    {
+      access: path,
+      jwtAudience: audiences = [],
+      jwtKeyFile: paths,
+      maxWrongPasswords,
+    }: AccessSettings,
     logger: Logger,
   ): Promise<ClientAccess> {
     const audit = new Audit(logger);
@@ -59,7 +66,7 @@ export class ClientAccess {
     });
     const deps = { audit, lockout, logger };
     const tokens =
-      jwtKeyFile && (await (await import('./tokens.ts')).Tokens.open(jwtKeyFile, deps));
+      paths && (await (await import('./tokens.ts')).Tokens.open({ paths, audiences }, deps));
     if (path === undefined) return new ClientAccess(undefined, tokens, deps);
     const { Access } = await import('./access.ts');
     try {
@@ -144,9 +151,23 @@ export class ClientAccess {
   readonly identifyUser = (user: string): Identity =>
     this.#access?.identify(user, 'server') ?? { name: user, proof: 'server', rights: undefined };
 
-  /** The identity of the holder of a token, which another server has checked. */
+  /** The identity of a client without a login, whose HTTP request another server has forwarded. */
+  identifyForwarded({ name, proof }: Pick<Identity, 'name' | 'proof'>): Identity {
+    if (proof === application.proof) return application;
+    const isAnybody = proof === anybody.proof && !this.isRestricted;
+    if (isAnybody) return anybody;
+    return this.#access?.identify(name, proof) ?? { name, proof, rights: undefined };
+  }
+
+  /**
+   * The identity of the holder of a token, which another server has checked. A key that this server
+   * has never had is accepted, because a new key reaches the servers one after the other.
+   */
   readonly identifyGrant = (grant: Grant): Identity =>
-    new TokenIdentity(grant, () => !hasExpired(grant, Date.now()));
+    new TokenIdentity(
+      grant,
+      () => !hasExpired(grant, Date.now()) && this.#tokens?.hasRemoved(grant.key) !== true,
+    );
 
   /** Checks a password or a token: see `SharedDependencies.logIn`. */
   readonly logIn = async (login: Login, client: string): Promise<Identity | undefined> => {

@@ -1,10 +1,11 @@
 import type { DatabaseRight } from '../../gateway/ports/access.ts';
 import type { Grant } from '../../gateway/ports/grant.ts';
 
-/** A claim has the wrong form. The token then allows nothing: its maker may have meant a limit. */
+/** A claim rules the token out, or has the wrong form: its maker may have meant a limit. */
 export class ClaimMistake extends Error {}
 
-type Claims = { readonly [claim: string]: unknown };
+/** The payload of a token. */
+export type Claims = { readonly [claim: string]: unknown };
 
 /** The words of libSQL's server for rights. Those for ATTACH and for changes of a shared schema include reading or writing. */
 const accessWords = new Map<unknown, DatabaseRight>([
@@ -18,17 +19,39 @@ const scopeWords = { read: ['ro', 'roa'], write: ['rw', 'rwa', 'ddl'] } as const
 const MAX_NAME_LENGTH = 100;
 
 /**
- * What the claims of a token allow, as libSQL's server reads them. `p` lists databases by right: `{"ro": {"ns": ["app"]}}`. Without it, `a`
- * is the right to the database `id`, or to all. A token without these claims may read and write every database.
+ * Checks the registered claims of RFC 7519, section 4.1. As in libSQL's server, a claim that is
+ * null counts as absent: its own tools write `"exp": null` for a token that never expires.
+ * @param audiences the value of --jwt-audience
+ * @throws ClaimMistake
+ */
+export function checkClaims(claims: Claims, audiences: readonly string[], nowMs: number): void {
+  if (nowMs >= (timeIn(claims, 'exp') ?? Number.POSITIVE_INFINITY)) {
+    throw new ClaimMistake('it has expired');
+  }
+  if (nowMs < (timeIn(claims, 'nbf') ?? 0)) throw new ClaimMistake('it is not valid yet');
+  if (!isGiven(claims.aud)) return;
+  const intended = typeof claims.aud === 'string' ? [claims.aud] : claims.aud;
+  if (!isListOfStrings(intended)) throw mistake('aud', 'a string, or a list of strings');
+  if (!intended.some((audience) => audiences.includes(audience))) {
+    throw new ClaimMistake('its claim "aud" names no audience that --jwt-audience lists');
+  }
+}
+
+/**
+ * What the claims of a token allow, as libSQL's server reads them. `p` lists databases by right:
+ * `{"ro": {"ns": ["app"]}}`. Without it, `a` is the right to the database `id`, or to all. A token
+ * without these claims may read and write every database.
  * @throws ClaimMistake
  */
 export function grantOf(claims: Claims, key: string): Grant {
-  const { exp, sub } = claims;
-  const { all, read, write } = isGiven(claims.p) ? byScopes(claims.p) : byAccess(claims);
+  const { sub } = claims;
+  // `a` and `id` must be well-formed even where `p` overrides them.
+  const legacy = byAccess(claims);
+  const { all, read, write } = isGiven(claims.p) ? byScopes(claims.p) : legacy;
   const databases = all === null ? [...write, ...read].join(',') : '*';
   const holder = typeof sub === 'string' ? sub : databases;
   const name = `token:${holder.slice(0, MAX_NAME_LENGTH).replace(/[\p{Cc}\p{Cs}]/gu, '?')}`;
-  return { name, all, read, write, expiresAtMs: isGiven(exp) ? Number(exp) * 1000 : null, key };
+  return { name, all, read, write, expiresAtMs: timeIn(claims, 'exp') ?? null, key };
 }
 
 /** The claims for these databases, or for all when there are none. libSQL's server understands them, too. */
@@ -54,12 +77,26 @@ function byScopes(given: unknown): Scope {
     return value as Claims;
   };
   const namesIn = (word: string): string[] => {
-    const names = fieldsOf(fieldsOf(given)[word] ?? {}).ns ?? [];
-    if (!Array.isArray(names) || names.some((name) => typeof name !== 'string')) throw wrong();
+    const { ns, tags } = fieldsOf(fieldsOf(given)[word] ?? {});
+    const names = ns ?? [];
+    // Tags name groups of databases in Turso's service, and match no database here.
+    if (!isListOfStrings(names) || !isListOfStrings(tags ?? [])) throw wrong();
     return names;
   };
   const { read, write } = scopeWords;
   return { all: null, read: read.flatMap(namesIn), write: write.flatMap(namesIn) };
+}
+
+/** A NumericDate, in milliseconds since 1970. */
+function timeIn(claims: Claims, claim: 'exp' | 'nbf'): number | undefined {
+  const seconds = claims[claim];
+  if (!isGiven(seconds)) return undefined;
+  if (typeof seconds !== 'number') throw mistake(claim, 'a number of seconds since 1970');
+  return seconds * 1000;
+}
+
+function isListOfStrings(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }
 
 function isGiven(claim: unknown): boolean {

@@ -1,11 +1,12 @@
-import { JWSSignatureVerificationFailed, JWTClaimValidationFailed, JWTExpired } from 'jose/errors';
-import { jwtVerify } from 'jose/jwt/verify';
+import { JWSSignatureVerificationFailed } from 'jose/errors';
+import { compactVerify } from 'jose/jws/compact/verify';
+import { decodeJwt } from 'jose/jwt/decode';
 import { DqliteError, UsageError } from '../../base/errors.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
 import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant.ts';
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import type { AccessDependencies } from './access.ts';
-import { ClaimMistake, grantOf } from './token-claims.ts';
+import { ClaimMistake, checkClaims, grantOf } from './token-claims.ts';
 import { readTokenKeys, type TokenKeys } from './token-keys.ts';
 
 /** Two names of the one algorithm for keys of the type Ed25519. */
@@ -22,20 +23,34 @@ interface Refusal {
   readonly isForged: boolean;
 }
 
+/** The values of --jwt-key-file and --jwt-audience. */
+export interface TokenSettings {
+  readonly paths: readonly string[];
+  readonly audiences: readonly string[];
+}
+
 /** Checks signed tokens (JWT). The keys are read again when their files change, and the tokens of a removed key end at once. */
 export class Tokens {
   readonly #paths: readonly string[];
+  readonly #audiences: readonly string[];
   readonly #deps: AccessDependencies;
   readonly #watch: FileWatch;
   readonly #checked = new Map<string, Identity>();
+  /** Keys that this server trusted once, and trusts no more. */
+  readonly #removed = new Set<string>();
   #keys: TokenKeys;
 
   /** @throws UsageError when a file cannot be used */
-  static async open(paths: readonly string[], deps: AccessDependencies): Promise<Tokens> {
-    return new Tokens(paths, await readTokenKeys(paths), deps);
+  static async open(settings: TokenSettings, deps: AccessDependencies): Promise<Tokens> {
+    return new Tokens(settings, await readTokenKeys(settings.paths), deps);
   }
 
-  private constructor(paths: readonly string[], keys: TokenKeys, deps: AccessDependencies) {
+  private constructor(
+    { audiences, paths }: TokenSettings,
+    keys: TokenKeys,
+    deps: AccessDependencies,
+  ) {
+    this.#audiences = audiences;
     this.#paths = paths;
     this.#keys = keys;
     this.#deps = deps;
@@ -58,6 +73,11 @@ export class Tokens {
     return found;
   }
 
+  /** Whether this key was taken out of the files while the server ran. */
+  hasRemoved(key: string): boolean {
+    return this.#removed.has(key);
+  }
+
   /** Reads the files again. */
   async reload(): Promise<void> {
     try {
@@ -66,6 +86,8 @@ export class Tokens {
       const removed = [...this.#keys.keys()].filter((key) => !after.has(key));
       if (added.length + removed.length === 0) return;
       this.#keys = after;
+      for (const key of added) this.#removed.delete(key);
+      for (const key of removed) this.#removed.add(key);
       this.#deps.audit.record('access changed', { file: this.#paths.join(), added, removed });
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
@@ -82,8 +104,10 @@ export class Tokens {
     if (token.length > MAX_TOKEN_LENGTH) return { reason: 'it is too long', isForged: true };
     for (const [name, key] of this.#keys) {
       try {
-        const { payload } = await jwtVerify(token, key, { algorithms });
-        return this.#remember(token, grantOf(payload, name));
+        await compactVerify(token, key, { algorithms });
+        const claims = decodeJwt(token);
+        checkClaims(claims, this.#audiences, Date.now());
+        return this.#remember(token, grantOf(claims, name));
       } catch (error) {
         if (!(error instanceof JWSSignatureVerificationFailed)) return refusalOf(error);
       }
@@ -101,14 +125,8 @@ export class Tokens {
   }
 }
 
-/** The library looks at the claims only when the signature is right. */
+/** The claims are looked at only when the signature is right. */
 function refusalOf(error: unknown): Refusal {
-  if (error instanceof JWTExpired) return { reason: 'it has expired', isForged: false };
   if (error instanceof ClaimMistake) return { reason: error.message, isForged: false };
-  if (error instanceof JWTClaimValidationFailed) {
-    const isEarly = error.claim === 'nbf' && error.reason === 'check_failed';
-    const reason = isEarly ? 'it is not valid yet' : `its claim "${error.claim}" is wrong`;
-    return { reason, isForged: false };
-  }
   return { reason: 'it is no JWT with the algorithm EdDSA', isForged: true };
 }

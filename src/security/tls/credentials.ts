@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { UsageError } from '../../base/errors.ts';
 import { textOfFile } from '../../base/text-file.ts';
 import type { TlsFiles } from '../../operations/settings/tls-files.ts';
+import { reachesAuthority } from './trust-path.ts';
 
 /** The contents of `TlsFiles`. Plain data, which may cross to another thread. */
 export interface TlsCredentials {
@@ -21,7 +22,8 @@ export async function readCredentials(files: TlsFiles): Promise<TlsCredentials> 
     'make a new one, for example with `dqlited cert renew`',
   );
   const ca = (await Promise.all(files.ca.map(textOf))).join('\n');
-  if (!isSignedBy(certificatesIn(cert, files.cert), certificatesIn(ca, files.ca.join(', ')))) {
+  const authorities = certificatesIn(ca, files.ca.join(', '));
+  if (!reachesAuthority(certificatesIn(cert, files.cert), authorities)) {
     throw new UsageError(
       `the certificate in ${files.cert} is signed by no CA in ${files.ca.join(', ')}: the other servers would refuse it`,
     );
@@ -59,23 +61,6 @@ export function ownCertificate({ cert }: KeyPair): X509Certificate {
 /** The certificates of the trusted CAs of a set. */
 export function authoritiesOf({ ca }: TlsCredentials): X509Certificate[] {
   return certificatesIn(ca, 'the CAs');
-}
-
-/**
- * Whether one of `authorities` has signed a certificate of `chain`, or is one. For certificates that OpenSSL has accepted before:
- * this function does not check what else makes a chain valid.
- */
-export function isSignedBy(
-  chain: readonly X509Certificate[],
-  authorities: readonly X509Certificate[],
-): boolean {
-  return chain.some((certificate) =>
-    authorities.some(
-      (authority) =>
-        certificate.fingerprint256 === authority.fingerprint256 ||
-        (certificate.checkIssued(authority) && certificate.verify(authority.publicKey)),
-    ),
-  );
 }
 
 function certificatesIn(text: string, source: string): X509Certificate[] {

@@ -137,7 +137,7 @@ export class ServerTls {
     clearInterval(this.#timer);
   }
 
-  /** Warns of the end of the own certificate, and closes connections whose certificate has expired. */
+  /** Warns of the end of the own certificate. */
   #checkDates(): void {
     const { logger } = this.#options;
     const { name, validUntil, daysLeft } = this.status();
@@ -146,7 +146,6 @@ export class ServerTls {
     } else if (daysLeft < WARNING_DAYS) {
       logger.warn({ name, validUntil }, `the certificate expires in ${daysLeft} days`);
     }
-    this.acceptor.closeOutdated();
   }
 }
 

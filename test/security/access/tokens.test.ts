@@ -21,7 +21,7 @@ t.setTimeout(600_000);
 const folder = await temporaryDirectory(t);
 const signer = new TokenSigner();
 const keyFile = join(folder, 'keys.pub');
-const flags = signer.flagsWith(keyFile);
+const flags = [...signer.flagsWith(keyFile), '--jwt-audience', 'db,https://db.example.com'];
 const leader = await daemonFor(t, flags);
 const follower = await startDaemon({
   directory: await temporaryDirectory(t),
@@ -134,6 +134,12 @@ t.test(
       [{ a: 'rw', p: { roa: { ns: ['app'] }, rwa: { ns: ['other'] } } }, '200 403 200'],
       [{ p: { ro: { ns: ['app'] }, ddl: { ns: ['app'] } } }, '200 200 403'],
       [{ p: {} }, '403 403 403'],
+      // This is how libSQL's server serializes a token.
+      [{ id: null, a: 'ro', p: null, exp: null }, '200 403 200'],
+      [{ p: { ro: null, rw: { ns: ['app'], tags: null }, ddl: null }, nbf: null }, '200 200 403'],
+      [{ iat: 'yesterday', iss: 7, sub: 7, aud: null, exp: inSeconds(3600) + 0.5 }, '200 200 200'],
+      [{ aud: 'https://db.example.com' }, '200 200 200'],
+      [{ aud: ['photos', 'db'], a: 'ro' }, '200 403 200'],
       [{ p: { rw: { tags: ['app'] } } }, '403 403 403'],
       ...[
         { a: 'read' },
@@ -141,6 +147,11 @@ t.test(
         { p: [] },
         { p: { ro: { ns: 'app' } } },
         { exp: 'never' },
+        { exp: 0 },
+        { a: 'read', p: { rw: { ns: ['app'] } } },
+        { p: { rw: { ns: ['app'], tags: 'app' } } },
+        ...['photos', 'DB', '', [], ['db', 7], { db: true }].map((aud) => ({ aud })),
+        ['no', 'object'],
         { nbf: inSeconds(3600) },
       ].map((claims): [object, string] => [claims, '401 401 401']),
       [`${unsignedToken('none', { a: 'rw' })}.`, '401 401 401'],
@@ -295,6 +306,8 @@ t.test('with TLS, tokens work beside passwords and certificates', async (t) => {
     const got: number[] = [];
     for (const sender of senders) got.push(await statusOf(sender));
     t.strictSame(got, [401, 200, 200, 403, more.length > 0 ? 200 : 401]);
+    const foreign = { ca, body: 'SELECT 1', token: signer.token({ aud: 'photos' }) };
+    t.match(await ask(`https://${address}/app`, foreign), { status: 401, body: /--jwt-audience/ });
     const own = await connect({
       servers: [address],
       database: 'app',

@@ -47,6 +47,7 @@ async function inviting(t: Test, credentials?: Credentials) {
   const http = new HttpServer({
     routes: [admissionRoute(invitations, access.audit)],
     login: new HttpLogin(access),
+    limits: { maxStalledQueryMs: 0 },
     maxBodyBytes: 10_000,
     memory: new ClientMemory(100_000, clock, [], () => {}),
     upgrades: [],

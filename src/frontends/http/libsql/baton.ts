@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { pragmaOf } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
-import { clientKey } from '../../../gateway/ports/access.ts';
+import { holderKey } from '../../../gateway/ports/access.ts';
 import { isFailedCommit } from '../../../sessions/failed-commit.ts';
 import type { Opening } from '../../../sessions/idle-sessions.ts';
 import { haveSameCounts, newState, type SessionState } from '../../../sessions/session-state.ts';
@@ -87,7 +87,7 @@ function isSetting(sql: unknown): boolean {
 
 function holderOf({ database, identity }: Opening): string {
   return createHash('sha256')
-    .update(`${clientKey(identity)}\0${database}`)
+    .update(`${holderKey(identity)}\0${database}`)
     .digest('base64url')
     .slice(0, 12);
 }

@@ -3,6 +3,7 @@ import { type IncomingMessage, request as sendRequest } from 'node:http';
 import { type Dial, openSocket } from '../../../../packages/client/src/socket.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
 import type { Exchange } from '../exchange.ts';
+import { headersFor } from '../forwarded-client.ts';
 import { HttpError } from '../http-error.ts';
 import { seenHeader } from '../sql/accepted-age.ts';
 import { partsOfBaton } from './baton.ts';
@@ -26,7 +27,7 @@ export function ownerOf(baton: unknown, gateway: Gateway): string | undefined {
 
 /** Has a request answered by another server. */
 export async function passOn(
-  { request, response, sender }: Exchange,
+  { identity, request, response, sender }: Exchange,
   {
     address,
     body,
@@ -47,6 +48,7 @@ export async function passOn(
     headers: {
       host: address,
       'content-length': body.length,
+      ...headersFor(identity),
       ...(request.headers.authorization && { authorization: request.headers.authorization }),
       ...(sender?.forwardedFor && { 'x-forwarded-for': sender.forwardedFor }),
     },

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { ServerId } from '../../../base/ids.ts';
-import { clientKey } from '../../../gateway/ports/access.ts';
+import { holderKey, isShutOut } from '../../../gateway/ports/access.ts';
 import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
 import { ClientSession } from '../../../sessions/client-session.ts';
 import type { Opening } from '../../../sessions/idle-sessions.ts';
@@ -81,11 +81,13 @@ export class Streams {
   take(opening: Opening, baton: unknown): Stream {
     if (baton === null || baton === undefined) return this.#open(opening);
     const { content, id } = partsOfBaton(baton);
+    const opener = this.#waiting.get(id)?.stream.session.opening.identity;
+    if (opener !== undefined && isShutOut(opener)) this.#release(id);
     const waiting = this.#waiting.get(id)?.stream;
     const resting = this.#resting.get(id);
     const owner = waiting?.session.opening ?? resting?.opening ?? opening;
     if (this.#used.has(id) || !isSame(owner, opening)) throw expired();
-    const stream = waiting ?? this.#revive(owner, resting?.content ?? content);
+    const stream = waiting ?? this.#revive(opening, resting?.content ?? content);
     this.#waiting.delete(id);
     this.#spare.delete(id);
     this.#resting.delete(id);
@@ -161,8 +163,7 @@ export class Streams {
   #releaseSilent(): void {
     const limit = performance.now() - SILENCE_MS;
     for (const [id, { since, stream }] of this.#waiting) {
-      const hasNoRights = stream.session.opening.identity.rights?.known === false;
-      if (since < limit || hasNoRights) this.#release(id);
+      if (since < limit || isShutOut(stream.session.opening.identity)) this.#release(id);
     }
     if (this.#waiting.size > 0) return;
     clearInterval(this.#timer);
@@ -187,9 +188,7 @@ export function expired(): HttpError {
   return new HttpError(400, 'STREAM_EXPIRED', message);
 }
 
-/** A baton is of use only to the client that has got it. Another server may bring it for that client: see `passOn`. */
+/** A baton is of use only to the client that has got it, also in a forwarded request: see `passOn`. */
 function isSame(one: Opening, { database, identity }: Opening): boolean {
-  const isClient = clientKey(one.identity) === clientKey(identity);
-  const isServer = identity.rights === undefined || identity.rights.speaksRaft;
-  return (isClient || isServer) && one.database === database;
+  return holderKey(one.identity) === holderKey(identity) && one.database === database;
 }

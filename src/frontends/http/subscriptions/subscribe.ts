@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import { DqliteError } from '../../../base/errors.ts';
-import type { Identity } from '../../../gateway/ports/access.ts';
+import { type Identity, isShutOut, shutOutError } from '../../../gateway/ports/access.ts';
 import type { Subscription, SubscriptionKind, Subscriptions } from '../../../live/subscriptions.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
 import type { Exchange } from '../exchange.ts';
@@ -185,10 +185,10 @@ class HttpSubscription implements Stream, Subscription {
   }
 }
 
-function refusalOf({ name, proof, rights }: Identity, database: string): HttpError {
-  if (rights?.known === true) return failureOf(DqliteError.refusal('mayNotOpen', name, database));
-  const { message } = DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
-  return new HttpError(401, 'LOGIN_NEEDED', message);
+function refusalOf(identity: Identity, database: string): HttpError {
+  if (isShutOut(identity))
+    return new HttpError(401, 'LOGIN_NEEDED', shutOutError(identity).message);
+  return failureOf(DqliteError.refusal('mayNotOpen', identity.name, database));
 }
 
 function stopping(): HttpError {

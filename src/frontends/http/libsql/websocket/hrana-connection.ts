@@ -1,9 +1,9 @@
-import { DqliteError } from '../../../../base/errors.ts';
 import { transactionControlOf } from '../../../../base/sql-kinds.ts';
 import { lengthOf } from '../../../../formats/cells.ts';
 import { enclosed, type Text } from '../../../../formats/long-text.ts';
-import type { Identity } from '../../../../gateway/ports/access.ts';
+import { type Identity, isShutOut, shutOutError } from '../../../../gateway/ports/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
+import { renewable } from '../../../../gateway/ports/grant.ts';
 import { inSlices } from '../../../../runtime/slices/time-slice.ts';
 import type { Bound } from '../../../../sessions/bound-statement.ts';
 import { ClientSession } from '../../../../sessions/client-session.ts';
@@ -53,6 +53,9 @@ export class HranaConnection implements MessageUser {
   /** The client has closed these streams, and their last requests still run. */
   readonly #closing = new Set<QueuedStream>();
   readonly #cursors = new Map<number, QueuedStream>();
+  /** From the latest `hello`. The connection ends with it. */
+  #login: Identity | undefined;
+  /** What the streams run as: the rights of `#login`, which a renewed token leaves as they are. */
   #identity: Identity | undefined;
   #isClosed = false;
 
@@ -75,6 +78,7 @@ export class HranaConnection implements MessageUser {
     if (message.type !== 'request')
       throw malformed(`there is no message of the type ${shown(message.type)}`);
     if (this.#identity === undefined) throw malformed('the first message must be hello');
+    if (this.#closeIfShutOut()) return { answer: '' };
     const id = idIn(message, 'request_id');
     const begun = this.#begin(fieldsOf(message.request, 'a request'), this.#identity, memory);
     const answer = begun
@@ -90,12 +94,16 @@ export class HranaConnection implements MessageUser {
 
   tick(): void {
     const identity = this.#identity;
-    if (identity?.rights?.known === false) {
-      const cause = identity.proof === 'token' ? 'tokenEnded' : 'mayNotEnter';
-      this.#socket.close(closeCode.policy, DqliteError.refusal(cause, identity.name).message);
-    } else if (identity !== undefined) {
-      for (const stream of this.#streams.values()) stream.followLogin(identity);
-    }
+    if (identity === undefined || this.#closeIfShutOut()) return;
+    for (const stream of this.#streams.values()) stream.followLogin(identity);
+  }
+
+  /** Closing aborts all streams, so no request runs afterwards. Returns whether the login has ended. */
+  #closeIfShutOut(): boolean {
+    const login = this.#login;
+    if (login === undefined || !isShutOut(login)) return false;
+    this.#socket.close(closeCode.policy, shutOutError(login).message);
+    return true;
   }
 
   closed(): void {
@@ -109,7 +117,8 @@ export class HranaConnection implements MessageUser {
   async #hello({ jwt }: Fields): Promise<Text> {
     try {
       const identity = await this.#target.logIn(textOf(jwt ?? '', 'jwt') || undefined);
-      this.#identity = openingFor(identity, this.#target.database).identity;
+      this.#login = openingFor(identity, this.#target.database).identity;
+      this.#identity = renewable(identity);
       return '{"type":"hello_ok"}';
     } catch (error) {
       if (!(error instanceof HttpError)) throw error;
@@ -189,7 +198,7 @@ export class HranaConnection implements MessageUser {
     this.#memory.take(STREAM_BYTES);
     const { accepted, database } = this.#target;
     const session = new ClientSession(this.#deps.sessions, { database, identity });
-    this.#streams.set(id, new QueuedStream(session, accepted));
+    this.#streams.set(id, new QueuedStream(session, accepted, () => this.#closeIfShutOut()));
   }
 
   async #closeStream(id: number): Promise<void> {

@@ -1,4 +1,4 @@
-import { clientKey, type Identity } from '../../../../gateway/ports/access.ts';
+import { clientKey, type Identity, isShutOut } from '../../../../gateway/ports/access.ts';
 import type { Freshness } from '../../../../gateway/ports/freshness.ts';
 import { nameOfText } from '../../../../protocol/kinds.ts';
 import type { ClientSession } from '../../../../sessions/client-session.ts';
@@ -8,13 +8,16 @@ import type { FetchedCursor } from './fetched-cursor.ts';
 export class QueuedStream {
   readonly session: ClientSession;
   readonly #accepted: Freshness;
+  readonly #checkLogin: () => void;
   #cursor: FetchedCursor | undefined;
   /** Also the cursors that are being closed. */
   readonly #cursors = new Set<FetchedCursor>();
   #last: Promise<unknown> = Promise.resolve();
   #queued = 0;
 
-  constructor(session: ClientSession, accepted: Freshness) {
+  /** @param checkLogin called before each request, and aborts the stream if the login has ended */
+  constructor(session: ClientSession, accepted: Freshness, checkLogin: () => void) {
+    this.#checkLogin = checkLogin;
     this.session = session;
     this.#accepted = accepted;
   }
@@ -28,6 +31,7 @@ export class QueuedStream {
     // Requests that were sent without waiting are like one pipeline: after a BEGIN that found no leader, none of them may run.
     const hasHeardAll = this.#queued === 0;
     return this.#enqueue(() => {
+      this.#checkLogin();
       if (hasHeardAll) this.session.beginRequest(this.#accepted);
       this.#changeTo(identity);
       return work();
@@ -36,7 +40,7 @@ export class QueuedStream {
 
   /** Applies a new login, or the end of an old one, to a stream that gets no request. */
   followLogin(identity: Identity): void {
-    if (this.session.opening.identity.rights?.known === false) this.#cursor?.cut();
+    if (isShutOut(this.session.opening.identity)) this.#cursor?.cut();
     if (this.#queued === 0) this.#changeTo(identity);
   }
 
@@ -69,7 +73,10 @@ export class QueuedStream {
     for (const cursor of this.#cursors) cursor.cut();
   }
 
-  /** A transaction, or temporary tables, cannot move to a session of the new login. They last as long as the old one, if both allow the same. */
+  /**
+   * A transaction, or temporary tables, cannot move to a session of the new login. They stay in the
+   * old session, unless that would allow more than the new login does.
+   */
   #changeTo(identity: Identity): void {
     const { session } = this;
     const { database, identity: old } = session.opening;
@@ -77,7 +84,9 @@ export class QueuedStream {
     const rightOf = ({ rights }: Identity) =>
       rights === undefined ? 'write' : rights.rightTo(nameOfText(database));
     if (session.portableState === undefined) {
-      if (rightOf(old) === rightOf(identity)) return;
+      const kept = rightOf(old);
+      if (kept !== undefined && (kept === rightOf(identity) || rightOf(identity) === 'write'))
+        return;
       session.giveUp();
     }
     session.changeIdentity(identity);

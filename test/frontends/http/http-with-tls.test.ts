@@ -1,0 +1,98 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { Duplex } from 'node:stream';
+import { connect as connectSecurely, type SecureVersion } from 'node:tls';
+import t from 'tap';
+import { TestAuthority } from '../../support/certificates.ts';
+import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { freePort } from '../../support/ports.ts';
+import { ask, HranaSocket } from '../../support/web-client.ts';
+import { handshake, request } from '../../support/wire.ts';
+
+t.setTimeout(300_000);
+
+const authority = await TestAuthority.create(await temporaryDirectory(t));
+const { flags, texts } = await authority.issue('server', true);
+
+t.test('with TLS, the port of --http needs a credential in plain HTTP, too', async (t) => {
+  const http = `127.0.0.1:${await freePort()}`;
+  await daemonFor(t, [...flags, '--http', http]);
+  const body = 'CREATE TABLE t (v)';
+  t.match(await ask(`https://${http}/app`, { ...texts, body }), { status: 200 });
+  const headers = { 'dqlited-client': 'certificate:server' };
+  const refused = ['POST app', 'GET app/dump', 'GET api/status', 'DELETE v1/namespaces/app'];
+  for (const [method, path] of refused.map((line) => line.split(' '))) {
+    t.match(await ask(`http://${http}/${path}`, { method, headers }), { status: 401 }, path);
+  }
+  const socket = await HranaSocket.open(`ws://${http}/app`);
+  t.match(await socket.hello(), { code: 'CERTIFICATE_NEEDED' });
+  for (const path of ['livez', 'readyz', 'metrics', 'health', 'version']) {
+    t.match(await ask(`http://${http}/${path}`), { status: 200 }, path);
+  }
+});
+
+/** Sends a request together with the end of its input, and of its handshake. Returns the answer. */
+async function halfClosing(port: number, version: SecureVersion | 'plain', bytes: Buffer | string) {
+  const tcp = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
+  let client: Duplex = tcp;
+  if (version === 'plain') tcp.end(bytes);
+  else {
+    const held: Buffer[] = [];
+    let hasBegun = false;
+    const socket = new Duplex({
+      read() {},
+      write(record: Buffer, _, done) {
+        held.push(record);
+        done();
+        setImmediate(() => hasBegun || tcp.write(Buffer.concat(held.splice(0))));
+      },
+      final(done) {
+        tcp.end(Buffer.concat(held.splice(0)));
+        done();
+      },
+    });
+    tcp.on('data', (record) => socket.push(record)).on('end', () => socket.push(null));
+    client = connectSecurely({ ...texts, socket, maxVersion: version }, () => {
+      hasBegun = true;
+      client.end(bytes);
+    });
+  }
+  let answer = '';
+  client.on('data', (piece) => {
+    answer += piece;
+  });
+  await once(client, 'end');
+  return answer;
+}
+
+t.test(
+  'a client that half-closes right after its request is answered, with or without TLS',
+  async (t) => {
+    const http = await freePort();
+    const server = await daemonFor(t, [
+      ...flags,
+      '--tls',
+      'optional',
+      '--http',
+      `127.0.0.1:${http}`,
+    ]);
+    await ask(`http://${server.address}/app`, { body: 'CREATE TABLE t (v)' });
+    const post = (sql: string) =>
+      `POST /app HTTP/1.1\r\nhost: a\r\ncontent-length: ${sql.length}\r\n\r\n${sql}`;
+    const select = "SELECT 'the answer'";
+    const cases: [number, Buffer | string, string][] = [
+      [server.port, Buffer.concat([handshake, request.leader()]), server.address],
+      [server.port, post(select), 'the answer'],
+      [http, post(select), 'the answer'],
+      [http, post('SELECT 1') + post(select), 'the answer'],
+    ];
+    for (const version of ['plain', 'TLSv1.2', 'TLSv1.3'] as const) {
+      for (const [port, bytes, wanted] of cases) {
+        const answers: string[] = [];
+        for (let i = 0; i < 5; i++) answers.push(await halfClosing(port, version, bytes));
+        t.match(answers, Array(5).fill(wanted), version);
+      }
+    }
+    t.strictSame(errorLines(server), []);
+  },
+);

@@ -1,0 +1,39 @@
+import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
+import { get } from 'node:http';
+import { finished } from 'node:stream/promises';
+import t from 'tap';
+import { daemonFor, errorLines } from '../../support/daemon.ts';
+import { until } from '../../support/until.ts';
+import { ask } from '../../support/web-client.ts';
+
+t.setTimeout(300_000);
+
+const table = '/proc/net/tcp';
+const hex = (port = 0) => port.toString(16).toUpperCase().padStart(4, '0');
+
+t.test(
+  'a download that is not read ends after --query-stall-timeout',
+  { skip: !existsSync(table) },
+  async (t) => {
+    const server = await daemonFor(t, ['--query-stall-timeout', '200']);
+    const base = `http://${server.address}`;
+    // This is more than the buffers of both sockets hold.
+    const body = 'CREATE TABLE t AS SELECT zeroblob(100000) FROM generate_series(1, 200)';
+    t.match(await ask(`${base}/app`, { body }), { status: 200 });
+    const stall = async (path: string) => {
+      const [answer] = await once(get(`${base}/${path}`, { agent: false }), 'response');
+      // A client that does not read cannot see the end, so the kernel is asked about the server's side.
+      const established = new RegExp(
+        `:${hex(server.port)} \\w+:${hex(answer.socket.localPort)} 01 `,
+      );
+      await until(
+        () => !established.test(readFileSync(table, 'utf8')),
+        () => `the end of ${path}`,
+      );
+      await t.rejects(finished(answer.resume()), /aborted/, `${path} is visibly incomplete`);
+    };
+    await Promise.all(['app/dump', 'v1/namespaces/app/file'].map(stall));
+    t.strictSame(errorLines(server), []);
+  },
+);

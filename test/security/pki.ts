@@ -1,0 +1,48 @@
+import 'reflect-metadata';
+import { KeyObject, webcrypto } from 'node:crypto';
+import * as x509 from '@peculiar/x509';
+
+const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+const DAY_MS = 86_400_000;
+
+/** A certificate of any shape, with its key. `dqlited cert` makes no intermediate CAs. */
+export interface Issued {
+  readonly name: string;
+  readonly keys: webcrypto.CryptoKeyPair;
+  readonly key: string;
+  /** The certificate alone. */
+  readonly pem: string;
+  /** The certificate and all above it. */
+  readonly cert: string;
+}
+
+interface Shape {
+  /** Undefined: the certificate is self-signed. */
+  readonly by?: Issued;
+  readonly isCa?: boolean;
+  /** How long it is valid from now. */
+  readonly days?: number;
+  /** The key of an earlier certificate. */
+  readonly keys?: webcrypto.CryptoKeyPair;
+}
+
+export async function issue(name: string, shape: Shape = {}): Promise<Issued> {
+  const { by, days = 1000, isCa = by === undefined } = shape;
+  const keys = shape.keys ?? (await webcrypto.subtle.generateKey(algorithm, true, ['sign']));
+  const certificate = await x509.X509CertificateGenerator.create({
+    subject: `CN=${name}`,
+    issuer: `CN=${by?.name ?? name}`,
+    notBefore: new Date(Date.now() - DAY_MS),
+    notAfter: new Date(Date.now() + days * DAY_MS),
+    publicKey: keys.publicKey,
+    signingKey: (by?.keys ?? keys).privateKey,
+    signingAlgorithm: algorithm,
+    extensions: [
+      new x509.BasicConstraintsExtension(isCa, undefined, true),
+      new x509.SubjectAlternativeNameExtension([{ type: 'dns', value: 'dqlited' }]),
+    ],
+  });
+  const pem = `${certificate.toString('pem')}\n`;
+  const key = String(KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' }));
+  return { name, keys, key, pem, cert: pem + (by?.cert ?? '') };
+}
