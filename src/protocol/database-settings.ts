@@ -1,6 +1,21 @@
 /** The database whose rows are the settings of all others. No client can open, list or dump it. */
 export const settingsDatabase = '.dqlited-settings';
 
+/** The only table of that database. */
+export const settingsSchema = 'CREATE TABLE settings(database TEXT, name TEXT, value TEXT)';
+
+/** The offset of `user_version` in the header of a database. */
+const USER_VERSION_OFFSET = 60;
+
+/**
+ * Whether a database with the name `settingsDatabase` holds settings. Releases before 0.2.0 did not
+ * reserve the name, so it may be a user's database instead.
+ */
+export function isSettingsFile({ buffer, byteOffset, length }: Uint8Array): boolean {
+  const pageOne = Buffer.from(buffer, byteOffset, length);
+  return pageOne.readUInt32BE(USER_VERSION_OFFSET) > 0 && pageOne.includes(settingsSchema);
+}
+
 /** The settings that a database has, with their values. The first value is the default. */
 export const databaseSettingTable = {
   transactions: {

@@ -1,8 +1,8 @@
 import type { Index } from '../base/ids.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { settingsDatabase } from '../protocol/database-settings.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 import { Database } from '../vfs/versions/database.ts';
+import { isReserved } from './database-settings.ts';
 import { Replica } from './replica.ts';
 import type { StateMachineLimits } from './state-machine-dependencies.ts';
 
@@ -27,7 +27,7 @@ export class Catalog {
 
   /** The databases that clients and operators see: all but that of the settings. */
   visible(): ReadonlyMap<string, Replica> {
-    return new Map([...this.#replicas].filter(([name]) => name !== settingsDatabase));
+    return new Map([...this.#replicas].filter(([name, replica]) => !isReserved(name, replica)));
   }
 
   /** The databases that belong into a snapshot. */

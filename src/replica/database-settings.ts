@@ -3,6 +3,7 @@ import {
   type DatabaseSettingName,
   type DatabaseSettingValues,
   databaseSettingTable,
+  isSettingsFile,
   settingsDatabase,
   withDefaults,
 } from '../protocol/database-settings.ts';
@@ -62,10 +63,15 @@ export class DatabaseSettings {
     return withDefaults(this.#committedValues(name) ?? noValues);
   }
 
+  /** Whether clients must not see a database with this name. */
+  isReserved(name: string): boolean {
+    return isReserved(name, this.#deps.replicas.get(name));
+  }
+
   /** The database exists, and no speculative transaction drops it. */
   mayHaveSettings(name: string): boolean {
     const replica = this.#deps.replicas.get(name);
-    return name !== settingsDatabase && replica?.replicated === true && !isDropping(replica);
+    return !isReserved(name, replica) && replica?.replicated === true && !isDropping(replica);
   }
 
   /** Proposes a change, on a leader that takes writes. The change holds when the head of `settingsDatabase` is committed. */
@@ -134,6 +140,14 @@ export class DatabaseSettings {
     this.#deps.submit(database.publish(slots, pages.length), 'settings', command);
     this.#deps.close(replica);
   }
+}
+
+/** A user's database that an older release has stored under the name of the settings stays the user's, until it is dropped. */
+export function isReserved(name: string, replica: Replica | undefined): boolean {
+  if (name !== settingsDatabase) return false;
+  if (replica?.replicated !== true || isDropping(replica)) return true;
+  const pageOne = replica.database.page(1, replica.database.head);
+  return pageOne === undefined || isSettingsFile(pageOne);
 }
 
 function settingsOf(values: ReadonlyMap<string, string>): SettingsOfDatabase {

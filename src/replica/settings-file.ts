@@ -3,6 +3,7 @@
 // https://www.sqlite.org/fileformat2.html
 
 import { pageBytes } from '../protocol/commands.ts';
+import { isSettingsFile, settingsSchema } from '../protocol/database-settings.ts';
 import { emptyDatabasePage } from '../vfs/page-one.ts';
 import {
   afterVarint,
@@ -18,7 +19,6 @@ export type StoredSettings = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
 const formatVersion = 1;
 const rootPage = 2;
-const schema = 'CREATE TABLE settings(database TEXT, name TEXT, value TEXT)';
 
 /** So many children always fit into an interior page. */
 const mostChildren = 300;
@@ -32,9 +32,11 @@ interface Child {
   readonly lastRowid: number;
 }
 
-/** Reads all rows. */
+/** Reads all rows. A user's database has none. */
 export function readSettings(read: ReadPage): StoredSettings {
   const stored = new Map<string, Map<string, string>>();
+  const pageOne = read(1);
+  if (pageOne === undefined || !isSettingsFile(pageOne)) return stored;
   visitRecords(read, rootPage, (page, record) => {
     const [database, name, value] = textsOf(page, record);
     if (database === undefined || name === undefined || value === undefined) return;
@@ -83,7 +85,7 @@ function firstPage(pageCount: number): Buffer {
   page.writeUInt32BE(4, headerOffset.schemaFormat);
   page.writeUInt32BE(1, headerOffset.encoding);
   page.writeUInt32BE(formatVersion, headerOffset.userVersion);
-  const row = leafCell(1, ['table', 'settings', 'settings', rootPage, schema]);
+  const row = leafCell(1, ['table', 'settings', 'settings', rootPage, settingsSchema]);
   return withCells(page, databaseHeaderBytes, [row]);
 }
 

@@ -138,3 +138,35 @@ t.test('clients cannot reach the database of the settings, and it takes no place
   }
   t.match(await (await harness.open('second')).exec('CREATE TABLE t(x)'), /^result/);
 });
+
+t.test(
+  "a user's database with the reserved name stays the user's until it is dropped",
+  async (t) => {
+    const name = '.dqlited-settings';
+    const file = join(await temporaryDirectory(t), 'old.db');
+    sqlite(file, "CREATE TABLE notes (a, b, c); INSERT INTO notes VALUES ('app', 'changes', 'on')");
+    const bytes = readFileSync(file);
+    const pages = [1, 2].map((number) => ({
+      number,
+      content: bytes.subarray((number - 1) * 4096, number * 4096),
+    }));
+    const harness = new Harness();
+    const { machine } = harness;
+    // This is the state after the log of an older release has been applied.
+    const replica = machine.open(name);
+    replica.applyRemote(pages);
+    const app = await harness.open('app');
+    await app.exec('CREATE TABLE t(x)');
+    t.strictSame(machine.settings.of('app'), defaults, 'its rows are not taken for settings');
+    t.ok(machine.visibleReplicas().has(name));
+    app.send(change('app', 'changes', 'on'));
+    t.match(show(await app.next()), /^failure 14 .*database rename/);
+    const old = await harness.open(name);
+    await old.exec('INSERT INTO notes VALUES (1, 2, 3)');
+    await old.exec(drop);
+    app.send(change('app', 'changes', 'on'));
+    await app.expect('settings');
+    t.equal(machine.settings.of('app').changes, true);
+    t.notOk(machine.visibleReplicas().has(name));
+  },
+);

@@ -1,9 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
-import { DqliteError, errorTable } from '../../base/errors.ts';
+import { DqliteError } from '../../base/errors.ts';
 import type { Identity } from '../../gateway/ports/access.ts';
-import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import type { Opening } from '../../sessions/idle-sessions.ts';
 import type { Names } from './exchange.ts';
@@ -26,7 +25,6 @@ export function namedDatabase(
 
 /** @throws HttpError */
 export function checkedName(name: string): string {
-  if (name === settingsDatabase) throw malformed(errorTable.reservedDatabaseName.message);
   if (name !== '' && !name.includes('\0')) return name;
   throw malformed('the name of a database cannot be empty, or have a NUL character');
 }

@@ -1,6 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { count64, nameText, uint64 } from '../../protocol/kinds.ts';
 import type { PagesDigest } from '../../protocol/pages-digest.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
@@ -46,7 +45,9 @@ export function* checkedDump(session: Session, { filename }: RequestOf<'checkedD
 function* sendFiles(session: Session, filename: string, digest: PagesDigest | undefined): Steps {
   const { machine } = session.shared;
   if (machine.restoring) throw DqliteError.of('busy');
-  const replica = filename === settingsDatabase ? undefined : machine.replicas.get(filename);
+  const replica = machine.settings.isReserved(filename)
+    ? undefined
+    : machine.replicas.get(filename);
   // A client has only opened such a database. DUMP sends an empty one then, as C servers do.
   const isMissing = replica?.replicated === false && digest !== undefined;
   if (replica === undefined || isMissing) throw DqliteError.of('databaseNotFound');

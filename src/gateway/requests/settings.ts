@@ -28,6 +28,10 @@ export function* changeSetting(session: Session, request: RequestOf<'changeSetti
   if (machine.transferring) throw DqliteError.of('notLeader');
   if (machine.refusesWrites) throw DqliteError.of('diskFull');
   checkExists(session, filename);
+  if (!machine.settings.isReserved(settingsDatabase)) {
+    const next = `an older release has stored the database "${settingsDatabase}" there; move it with \`dqlited database rename\``;
+    throw DqliteError.of('reservedDatabaseName', next);
+  }
   machine.settings.set(filename, name as DatabaseSettingName, value);
   const replica = machine.replicas.get(settingsDatabase);
   if (replica !== undefined && replica.database.speculativeCount > 0) {

@@ -1,6 +1,5 @@
 import { SessionBug } from '../../base/assert.ts';
 import { DqliteError, type ErrorName, WireError } from '../../base/errors.ts';
-import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { MessageTooLarge, type ProtocolVersion } from '../../protocol/framer.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Request, RequestOf } from '../../protocol/requests.ts';
@@ -145,7 +144,7 @@ export class Session implements MemoryHolder, Requester {
   openDatabase(name: string, { follows, format }: Pick<OpenOptions, 'follows' | 'format'>): void {
     if (this.#database !== undefined) throw DqliteError.of('alreadyOpen');
     if (name === '' || name === ':memory:') throw DqliteError.of('badDatabaseName');
-    if (name === settingsDatabase) throw DqliteError.of('reservedDatabaseName');
+    if (this.shared.machine.settings.isReserved(name)) throw DqliteError.of('reservedDatabaseName');
     const readOnlyFor = readerOf(this.identity, name);
     if (readOnlyFor !== undefined && !this.shared.machine.replicas.has(name)) {
       throw DqliteError.refusal('mayOnlyRead', readOnlyFor, textOfName(name));

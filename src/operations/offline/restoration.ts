@@ -6,11 +6,11 @@ import type { ArchivePlace } from '../../archive/place.ts';
 import { type Restored, restore } from '../../archive/restore.ts';
 import { patienceMs, type Wish } from '../../archive/restore-plan.ts';
 import { UsageError } from '../../base/errors.ts';
-import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { createFolder } from '../../storage/disk/create-folder.ts';
 import { fillDataDirectory, mustBeFresh } from './new-directory.ts';
+import { holdsSettings } from './restored-settings.ts';
 import { placeSqliteFile, targetOf } from './whole-file.ts';
 
 /** What is to be restored. */
@@ -29,7 +29,9 @@ export async function restoreToFile(
   const path = await targetOf(file);
   return withRestored(dirname(path), request, async (files, restored) => {
     const { existing } = files;
-    existing.delete(settingsDatabase);
+    for (const [name, { path: restoredPath }] of existing) {
+      if (await holdsSettings(name, restoredPath)) existing.delete(name);
+    }
     const found = existing.get(nameOfText(database));
     if (found === undefined) {
       const names = [...existing.keys()].map(textOfName).join(', ') || 'none';

@@ -8,9 +8,9 @@ import { type Restored, restorePlanned } from '../../archive/restore.ts';
 import { planRestore, type RestorePlan } from '../../archive/restore-plan.ts';
 import { compareSnapshot, type WithFiles } from '../../archive/verify.ts';
 import { Failure } from '../../base/errors.ts';
-import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
+import { holdsSettings } from './restored-settings.ts';
 
 /** What is to be checked. */
 export interface VerifyRequest {
@@ -69,7 +69,7 @@ async function verifyTimeline(
           `the database "${textOfName(name)}" in the archive fails SQLite's integrity check: ${damage}`,
         );
       }
-      if (name === settingsDatabase) continue;
+      if (await holdsSettings(name, file.path)) continue;
       databases.push({ name: textOfName(name), pages: file.pageCount });
     }
     return { ...restored, compared, alone: snapshots.length - compared, databases };
