@@ -49,6 +49,7 @@ const longFiles = [
   'server/long-statements',
   'security/tls/tls',
   'security/access/tokens',
+  'security/credential-lifetime',
   'sessions/lasting-streams',
   'server/writes-together',
   'releases/stored-data',
