@@ -8,7 +8,6 @@ import { FileWatch } from '../../runtime/process/file-watch.ts';
 import { commonNameIn, describeCertificates } from '../certificates/description.ts';
 import {
   authoritiesOf,
-  isSignedBy,
   ownCertificate,
   readCredentials,
   type TlsCredentials,
@@ -16,6 +15,7 @@ import {
 import { TlsAcceptor } from './tls-acceptor.ts';
 import { TlsDialer } from './tls-dialer.ts';
 import type { TlsStatus } from './tls-status.ts';
+import { reachesAuthority } from './trust-path.ts';
 
 /** What `ServerTls` works with. */
 export interface ServerTlsOptions {
@@ -123,7 +123,7 @@ export class ServerTls {
       const own = ownCertificate(credentials);
       const trusted = authoritiesOf(credentials);
       // Behind an intermediate CA, no trusted one has signed the certificate itself.
-      const signers = trusted.filter((authority) => isSignedBy([own], [authority]));
+      const signers = trusted.filter((authority) => reachesAuthority([own], [authority]));
       const ends = (signers.length > 0 ? signers : trusted).map(({ validTo }) =>
         Date.parse(validTo),
       );
