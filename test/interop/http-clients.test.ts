@@ -27,6 +27,7 @@ const clients = {
   synchronous: { text: 'two' },
   knex: { rows: [{ id: 1, at: 1_700_000_000_123 }] },
   prisma: {
+    duplicates: { alone: 'P2002', inTransaction: 'P2002', unchanged: 'P2039' },
     created: { id: 1, text: 'one', done: true, at: '2023-11-14T22:13:20.123Z' },
     rows: [{ id: 1, text: 'two', done: null }],
   },

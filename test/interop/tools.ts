@@ -173,6 +173,24 @@ function installPackages(source: string): Tool {
   return tool;
 }
 
+/** `java`, with the libraries that `pom.xml` in the folder `source` wants on its class path. Maven downloads them. */
+export function javaWithLibraries(source: string): Tool {
+  return installAlone(basename(source), () => {
+    const folder = join(cache, basename(source));
+    const project = join(source, 'pom.xml');
+    const stamp = join(folder, 'installed.txt');
+    const tool = { command: 'java', args: ['-cp', join(folder, '*')] };
+    const wanted = readFileSync(project, 'utf8');
+    if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return tool;
+    rmSync(folder, { recursive: true, force: true });
+    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${folder}`];
+    const failure = run('mvn', ['--quiet', '--batch-mode', '--file', project, ...goal]);
+    if (failure !== undefined) return { missing: failure };
+    writeFileSync(stamp, wanted);
+    return tool;
+  });
+}
+
 /** Prisma with the client for `prisma/schema.prisma`. `command` is the folder in which it is installed. */
 export function prismaPackages(): Tool {
   const source = join(import.meta.dirname, 'prisma');

@@ -2,6 +2,7 @@
 // numbered rows until its input ends, and prints the outcome of each: {"value":7} or {"value":7,"error":"…"}.
 //
 // node workload.mjs FOLDER CLIENT URL     FOLDER is where the packages are installed
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
@@ -132,7 +133,12 @@ const clients = {
   async prisma() {
     const { PrismaLibSql } = load('@prisma/adapter-libsql');
     const { PrismaClient } = load('./generated');
-    const database = new PrismaClient({ adapter: new PrismaLibSql({ url }) });
+    // The adapter comes from the manual, as users copy it.
+    const manual = readFileSync(new URL('../../../docs/http.md', import.meta.url), 'utf8');
+    const [source] = /^const rawCodes[^`]*/m.exec(manual);
+    const Adapter = new Function('PrismaLibSql', `${source}; return RemoteAdapter`)(PrismaLibSql);
+    const database = new PrismaClient({ adapter: new Adapter({ url }) });
+    const unchanged = new PrismaClient({ adapter: new PrismaLibSql({ url }) });
     return {
       async setUp() {
         await database.$executeRaw`
@@ -143,7 +149,14 @@ const clients = {
         await database.$transaction(async (transaction) => {
           await transaction.prisma.update({ where: { id: 1 }, data: { text: 'two', done: null } });
         });
-        return { created, rows: await database.prisma.findMany() };
+        const duplicate = ({ prisma }) => prisma.create({ data: { id: 1, text: 'again' } });
+        const codeOf = (attempt) => attempt.catch(({ code }) => code);
+        const duplicates = {
+          alone: await codeOf(duplicate(database)),
+          inTransaction: await codeOf(database.$transaction(duplicate)),
+          unchanged: await codeOf(duplicate(unchanged)),
+        };
+        return { created, duplicates, rows: await database.prisma.findMany() };
       },
       insert: (value) => database.load_prisma.create({ data: { value } }),
     };
