@@ -12,6 +12,8 @@ export interface ServerName {
 export interface Founding {
   readonly cluster: string;
   readonly founders: readonly Server[];
+  /** The archive that this cluster continues after `dqlited recover`. Absent: it has its own. */
+  readonly archive?: string;
 }
 
 /**
@@ -163,8 +165,19 @@ export function readFounding(text: string): Founding {
 }
 
 function foundingOf(value: unknown): Founding {
-  const { cluster, founders } = objectOf(value);
-  return { cluster: textOf(cluster), founders: arrayOf(founders).map(founderOf) };
+  const { archive, cluster, founders } = objectOf(value);
+  // It becomes the name of a folder.
+  if (archive !== undefined && !/^\w+$/.test(textOf(archive))) throw malformed('archive');
+  return {
+    cluster: textOf(cluster),
+    founders: arrayOf(founders).map(founderOf),
+    ...(typeof archive === 'string' && { archive }),
+  };
+}
+
+/** The folder in which a cluster keeps its archive. Clusters founded by C servers have no name. */
+export function archiveNameOf(founding: Founding | undefined): string {
+  return founding?.archive ?? founding?.cluster ?? 'unnamed';
 }
 
 function founderOf(value: unknown): Server {

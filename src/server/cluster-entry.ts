@@ -6,7 +6,7 @@ import {
 import { joinCluster } from '../cluster/members/join.ts';
 import type { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
 import type { RaftThread } from '../cluster/raft-thread/raft-thread.ts';
-import type { Founding, Report } from '../protocol/report.ts';
+import { archiveNameOf, type Founding, type Report } from '../protocol/report.ts';
 import { asideFolders } from '../storage/directory/set-aside.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
@@ -64,9 +64,9 @@ export class ClusterEntry {
     return this.#search?.because ?? this.#refusal;
   }
 
-  /** The name of the cluster. Undefined: this server has no cluster, or C servers or older versions have founded it. */
-  get cluster(): string | undefined {
-    return this.#founding?.cluster;
+  /** The folder in which the cluster keeps its archive. */
+  get archiveName(): string {
+    return archiveNameOf(this.#founding);
   }
 
   /** The report that other servers get about this one. */
@@ -148,9 +148,11 @@ export class ClusterEntry {
       servers.map((address) => reportOf(address, undefined, signal, dial)),
     );
     for (const report of reports) {
-      const cluster = report.status === 'fulfilled' ? report.value.cluster : undefined;
+      if (report.status === 'rejected') continue;
+      const { cluster, founding } = report.value;
       if (cluster === undefined) continue;
-      this.#founding = { cluster, founders: [] };
+      const archive = founding?.archive;
+      this.#founding = { cluster, founders: [], ...(archive && { archive }) };
       await directory.writeFounding(this.#founding);
       raft.useCluster(cluster);
       return;

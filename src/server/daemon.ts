@@ -229,7 +229,7 @@ export class Daemon {
       machine,
       config,
       identity,
-      cluster: this.#entry.cluster,
+      cluster: this.#entry.archiveName,
       log,
       logger,
       consensus: raft.consensus,

@@ -22,8 +22,8 @@ const reportTimeoutMs = 2000;
 export interface ArchiveDependencies {
   readonly config: Config;
   readonly identity: Identity;
-  /** The name of the cluster. Undefined: C servers or older versions have founded it. */
-  readonly cluster: string | undefined;
+  /** The name under which the cluster is archived: see `archiveNameOf`. */
+  readonly cluster: string;
   /** The way to the committed log. Undefined: there is no archive. */
   readonly log: MessagePort | undefined;
   readonly consensus: Pick<Consensus, 'latest'>;
@@ -93,8 +93,7 @@ function threadData({
       // biome-ignore lint/style/noProcessEnv: the credentials for S3 are where the tools of AWS look for them
       environment: process.env,
     },
-    // C servers and older versions have founded the cluster.
-    cluster: cluster ?? 'unnamed',
+    cluster,
     self: { server: String(identity.id), address: identity.address },
     startedAt: (nodeClock.now() - performance.now()) as Instant,
     intervalMs: backupInterval,

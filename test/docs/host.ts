@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
@@ -40,12 +40,18 @@ export class Host {
     this.home = join(base, ip, 'home');
     this.#base = base;
     this.#network = network;
-    for (const folder of [this.home, this.#here('/var/lib/'), this.#here('/mnt/')]) {
+    for (const folder of [
+      this.home,
+      this.#here('/var/lib/'),
+      this.#here('/mnt/'),
+      this.#here('/etc/dqlited/'),
+    ]) {
       mkdirSync(folder, { recursive: true });
     }
     this.#profile = [
       `cd ${this.home}`,
       `export PATH=${root}/bin:$PATH AWS_EC2_METADATA_DISABLED=true`,
+      'sudo() { "$@"; }',
       `scp() { cp "$1" "${base}/\${2/://home/}" "$3"; }`,
     ];
   }
@@ -55,10 +61,22 @@ export class Host {
     let output = '';
     for (const line of block.trim().split('\n')) {
       if (line.startsWith('export ')) this.#profile.push(this.#here(line));
+      else if (line.startsWith('sudo systemctl ')) await this.#controlService(line);
       else if (line.startsWith('dqlited start ')) this.launch(line);
       else output += (await execute(...outside('ip', this.#shell(line)))).stdout;
     }
     return output;
+  }
+
+  /** Does what `systemctl start`, `stop` and `restart` do with the unit of the package. */
+  async #controlService(line: string): Promise<void> {
+    if (!line.includes(' start ')) await this.#server?.server.stop();
+    if (line.includes(' stop ')) return;
+    const unit = readFileSync(join(root, 'packaging/dqlited.service'), 'utf8');
+    this.launch(/^ExecStart=\/usr\/bin\/(.*)$/m.exec(unit)?.[1] ?? 'false');
+    const socket = this.#here('/var/lib/dqlited/control.sock');
+    const hasStarted = () => existsSync(socket) || this.#server?.server.running !== true;
+    await until(hasStarted, () => `the service starts on ${this.ip}`);
   }
 
   /** Types a command until it succeeds and prints `wanted`. */
@@ -107,7 +125,7 @@ export class Host {
 
   /** Translates the paths of a page. */
   #here(text: string): string {
-    return text.replace(/(?<![\w./-])\/(var\/lib|mnt)\//g, (path, folder) =>
+    return text.replace(/(?<![\w./-])\/(var\/lib|mnt|etc\/dqlited)\//g, (path, folder) =>
       join(this.#base, folder === 'mnt' ? '' : this.ip, path),
     );
   }

@@ -1,4 +1,3 @@
-import { createInterface } from 'node:readline';
 import type { Command } from 'commander';
 import { signalOf } from '../../../packages/client/src/deadline.ts';
 import type { ListedDatabase } from '../../admin/database-list.ts';
@@ -8,6 +7,7 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { UsageError } from '../../base/errors.ts';
 import { toJson } from '../../base/json.ts';
 import { databaseSettingTable } from '../../protocol/database-settings.ts';
+import { confirmsByName } from '../confirm.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { textTable } from '../output/table.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
@@ -144,14 +144,6 @@ async function confirm(terminal: Terminal, name: string): Promise<void> {
   if (terminal.in.isTTY !== true) {
     throw new UsageError(`this deletes ${name} with everything in it: add --yes if you mean it`);
   }
-  const lines = createInterface({ input: terminal.in, output: terminal.err });
-  try {
-    const typed = await new Promise<string>((resolve) => {
-      lines.once('close', () => resolve(''));
-      lines.question(`This deletes everything in ${name}. Type its name to go on: `, resolve);
-    });
-    if (typed !== name) throw new UsageError('nothing was dropped');
-  } finally {
-    lines.close();
-  }
+  if (await confirmsByName(terminal, `This deletes everything in ${name}.`, name)) return;
+  throw new UsageError('nothing was dropped');
 }

@@ -8,7 +8,7 @@ import { print, say, type Terminal } from '../output/terminal.ts';
 import { parserOf } from '../shared-options.ts';
 
 interface RecoverOptions {
-  readonly member: readonly Server[];
+  readonly member?: readonly Server[];
   readonly dryRun?: boolean;
 }
 
@@ -25,9 +25,9 @@ export function addRecoverCommand(program: Command, terminal: Terminal): void {
     .command('recover')
     .description('give a cluster new members after it has lost most of its voters')
     .argument('<directory>', 'the data directory of the server, of dqlited or of C dqlite')
-    .requiredOption(
+    .option(
       `--member <${memberForm.split(' ')[0]}[=ROLE]>`,
-      'a member of the new cluster (repeat the option for more); default role: voter',
+      'a member of the new cluster (repeat the option for more); default role: voter. Without it, this server is the only member',
       addMember,
     )
     .option('--dry-run', 'show what would be changed, and change nothing')
@@ -41,7 +41,8 @@ last entry of a log: the newest log has the highest term, and with equal terms t
 that only the lost servers had is lost.
 
 Examples:
-  dqlited recover /var/lib/dqlited --member 1=10.0.0.1:9001 --dry-run
+  dqlited recover /var/lib/dqlited --dry-run
+  dqlited recover /var/lib/dqlited
   dqlited recover /var/lib/dqlited --member 1=10.0.0.1:9001 --member 2=10.0.0.2:9001=standby`,
     )
     .action(async (directory: string, options: RecoverOptions) => {
@@ -76,7 +77,7 @@ function recoveryText(recovery: Recovery): string {
   return `${fields}\n${textTable(['ID', 'ADDRESS', 'WAS', 'WILL BE'], rows)}`;
 }
 
-function nextSteps({ after, directory, identity }: Recovery, dryRun: boolean): string[] {
+function nextSteps({ after, archive, directory, identity }: Recovery, dryRun: boolean): string[] {
   const others = after.filter(({ id }) => id !== identity?.id);
   const steps = [
     dryRun ? 'nothing was changed. After a run without --dry-run:' : 'done. Next steps:',
@@ -91,6 +92,11 @@ function nextSteps({ after, directory, identity }: Recovery, dryRun: boolean): s
   } else {
     steps.push(
       `- start this server: it is the only member. Other servers can join with an empty --data-dir and --join ${after[0]?.address}`,
+    );
+  }
+  if (archive !== undefined) {
+    steps.push(
+      '- with --backup-to the cluster continues its archive. If this is a copy of a cluster that still runs, give it another --backup-to',
     );
   }
   return steps;

@@ -3,12 +3,16 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Command, Option } from 'commander';
+import { signalOf } from '../../../packages/client/src/deadline.ts';
+import { Databases } from '../../admin/databases.ts';
+import { LeaderAccess } from '../../admin/leader-access.ts';
 import type { Restored } from '../../archive/restore.ts';
 import { isLocal } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
 import type { RestoreRequest } from '../../operations/offline/restoration.ts';
 import { settings, variableOf } from '../../operations/settings/options.ts';
 import { type ArchiveOptions, placeOf, timelineOption, withArchive } from '../archive-options.ts';
+import { confirmsByName } from '../confirm.ts';
 import { exitCode } from '../failure.ts';
 import { parseMoment } from '../moment.ts';
 import { say, type Terminal } from '../output/terminal.ts';
@@ -22,6 +26,7 @@ interface RestoreOptions extends ArchiveOptions, ServersOptions {
   readonly database?: string;
   readonly timeline?: number;
   readonly force?: boolean;
+  readonly yes?: boolean;
 }
 
 /** Adds `dqlited restore`: brings back databases from an archive, as they were at any moment. */
@@ -42,6 +47,7 @@ export function addRestoreCommand(program: Command, terminal: Terminal): void {
     )
     .option('--database <NAME>', 'the database to restore (default: all, for a new server)')
     .option('--as <NAME>', 'load it into the running cluster, as the database NAME')
+    .option('--yes', 'do not ask before --as replaces a database that exists')
     .addOption(
       new Option('--address <ADDRESS>', 'the address of the new server')
         .env(variableOf('address'))
@@ -119,6 +125,7 @@ async function restoreAs(
   database: string,
   options: RestoreOptions,
 ): Promise<void> {
+  await confirmReplacement(terminal, name, options);
   const directory = await mkdtemp(join(tmpdir(), 'dqlited-restore-'));
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   process.once('exit', remove);
@@ -132,6 +139,25 @@ async function restoreAs(
     remove();
     process.off('exit', remove);
   }
+}
+
+/** Scripts are not asked. @throws UsageError when a person declines to replace a live database */
+async function confirmReplacement(
+  terminal: Terminal,
+  name: string,
+  options: RestoreOptions,
+): Promise<void> {
+  if (options.yes === true || terminal.in.isTTY !== true) return;
+  const signal = signalOf({ timeoutMs: options.timeout });
+  const existing = await new Databases(
+    new LeaderAccess(options.servers, options.dial, signal),
+  ).list();
+  if (!existing.some((database) => database.name === name)) return;
+  if (
+    await confirmsByName(terminal, `This replaces everything in the live database ${name}.`, name)
+  )
+    return;
+  throw new UsageError('nothing was restored: choose another name with --as');
 }
 
 function newestIn({ timeline, timeMs }: Restored): string {

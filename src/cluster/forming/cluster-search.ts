@@ -79,8 +79,9 @@ export class ClusterSearch {
     const { directory, disk, identity, logger } = this.#deps;
     const way = await this.#formation.run(signal);
     if (way.kind === 'join') {
-      const { cluster } = way;
-      if (cluster !== undefined) await directory.writeFounding({ cluster, founders: [] });
+      const { archive, cluster } = way;
+      if (cluster === undefined) return;
+      await directory.writeFounding({ cluster, founders: [], ...(archive && { archive }) });
       return;
     }
     const { founding } = way;

@@ -25,7 +25,12 @@ export type Step =
   /** Take part in the founding that other servers have carried out already. */
   | { readonly kind: 'found'; readonly founding: Founding }
   /** Join a cluster that works. */
-  | { readonly kind: 'join'; readonly cluster: string | undefined; readonly leader: ServerName };
+  | {
+      readonly kind: 'join';
+      readonly cluster: string | undefined;
+      readonly archive?: string;
+      readonly leader: ServerName;
+    };
 
 /**
  * Decides what a server without data does, from the answers of all servers in --cluster. The first rule that applies decides:
@@ -52,7 +57,8 @@ function stepIntoCluster(self: Report, members: readonly Report[]): Step {
   }
   const [cluster] = clusters;
   const leader = members.find((member) => member.leader !== undefined)?.leader;
-  if (leader !== undefined) return { kind: 'join', cluster, leader };
+  const [archive] = members.flatMap(({ founding }) => founding?.archive ?? []);
+  if (leader !== undefined) return { kind: 'join', cluster, leader, ...(archive && { archive }) };
   const founding = members.find((member) => member.founding !== undefined)?.founding;
   if (founding?.founders.some(({ id }) => id === self.id)) return { kind: 'found', founding };
   const named = cluster === undefined ? 'the cluster' : `cluster ${cluster}`;

@@ -1,11 +1,12 @@
 import { stat } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
 import { encodeConfiguration } from '../../protocol/configuration.ts';
 import type { Server } from '../../protocol/log.ts';
+import { archiveNameOf } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import type { Identity } from '../../storage/directory/app-files.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
@@ -30,6 +31,8 @@ export interface Recovery {
   readonly index: Index;
   /** The term of the added entry. */
   readonly term: Term;
+  /** The archive that the cluster will continue. Undefined: it begins its own. */
+  readonly archive: string | undefined;
 }
 
 /**
@@ -45,14 +48,15 @@ const MAX_CONFIGURATION_BYTES = 4056;
  * no old member can win an election against this server. (C dqlite writes term 1 here, and an old member can win. It accepts
  * the higher term.) The entry depends only on the files in the directory and on `members`.
  *
+ * @param members undefined: only the server of this directory, at its present address
  * @throws UsageError when the members are not valid, or when the directory is in use, damaged or empty
  */
 export async function recoverDataDirectory(
   path: string,
-  members: readonly Server[],
+  members: readonly Server[] | undefined,
   options: { readonly dryRun: boolean },
 ): Promise<Recovery> {
-  checkMembers(members);
+  if (members !== undefined) checkMembers(members);
   await mustExist(path);
   const directory = await DataDirectory.open(path);
   try {
@@ -79,7 +83,10 @@ function checkMembers(members: readonly Server[]): void {
   }
 }
 
-async function plan(directory: DataDirectory, after: readonly Server[]): Promise<Recovery> {
+async function plan(
+  directory: DataDirectory,
+  members: readonly Server[] | undefined,
+): Promise<Recovery> {
   const report = await inspectDirectory(new NodeDisk(), directory.path);
   const { configuration, identity, lastIndex, lastTerm, startable, term } = report;
   if (!startable || term === undefined) {
@@ -90,6 +97,14 @@ async function plan(directory: DataDirectory, after: readonly Server[]): Promise
   if (lastTerm === undefined || lastIndex === 0) {
     throw new UsageError(`${directory.path} holds no log: recover a server that was a member`);
   }
+  const after = members ?? (identity && [{ ...identity, role: 'voter' } as const]);
+  if (after === undefined) {
+    throw new UsageError(
+      `${directory.path} does not say which server it belongs to: name it with --member ID=ADDRESS`,
+    );
+  }
+  // Files that were set aside belong to a cluster that is still running, and writing its archive.
+  const isAside = basename(directory.path).startsWith('aside-');
   if (identity !== undefined && !after.some(({ id }) => id === identity.id)) {
     throw new UsageError(
       `${directory.path} belongs to server ${identity.id}: name it with --member ${identity.id}=${identity.address}`,
@@ -104,12 +119,13 @@ async function plan(directory: DataDirectory, after: readonly Server[]): Promise
     lastTerm,
     index: (lastIndex + 1) as Index,
     term: (term + 1) as Term,
+    archive: isAside ? undefined : archiveNameOf(await directory.founding()),
   };
 }
 
 /** Writes the changes. Opens the log like a starting server, which also repairs it after a crash. */
 async function carryOut(directory: DataDirectory, recovery: Recovery): Promise<void> {
-  const { after, identity, index, term } = recovery;
+  const { after, archive, identity, index, term } = recovery;
   const options = {
     directory: directory.path,
     disk: 'node',
@@ -132,7 +148,11 @@ async function carryOut(directory: DataDirectory, recovery: Recovery): Promise<v
     await store.close();
   }
   // The old members still have the old name. They must not mix with the new ones when they start again.
-  await directory.writeFounding({ cluster: newClusterName(), founders: [] });
+  await directory.writeFounding({
+    cluster: newClusterName(),
+    founders: [],
+    ...(archive && { archive }),
+  });
   await directory.writeCluster(after);
   const self = after.find(({ id }) => id === identity?.id);
   if (self !== undefined) await directory.writeIdentity({ id: self.id, address: self.address });

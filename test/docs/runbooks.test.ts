@@ -1,0 +1,107 @@
+// Types docs/runbooks.md into a cluster that was set up by docs/install.md. The restarts of an upgrade and a downgrade are in
+// test/multi-server/rolling-upgrade.test.ts, and disks really fill up in test/multi-server/conditions.test.ts.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { publicKeyOf, signCertificate } from '../../src/security/certificates/authority.ts';
+import { namespacesMissing } from '../multi-server/namespaces.ts';
+import { allReady, Host } from './host.ts';
+import { blocksOf } from './page.ts';
+
+t.setTimeout(900_000);
+const options = { skip: namespacesMissing() ?? false, timeout: 600_000 };
+
+const runbook = (title: string) => blocksOf('docs/runbooks.md', title);
+const sql = (text: string, database = 'app') => `dqlited sql --format csv ${database} "${text}"`;
+const notes = (database = 'app') => sql('SELECT text FROM notes', database);
+const tokensIn = (output: string) => output.match(/^dqlited-join:.*$/gm) ?? [];
+const archived = `rm -f now.db; dqlited restore --from /mnt/backup --database app now.db; sqlite3 now.db 'SELECT group_concat(text), count(*) FROM notes'`;
+
+t.test('the runbooks work as they are printed', options, async (t) => {
+  const hosts = await Host.at(t, 1, 2, 3);
+  const [first, ...others] = hosts;
+  const [onFirst, onOthers] = blocksOf('docs/install.md', 'A cluster of three servers');
+  for (const host of hosts) {
+    await host.type('export DQLITED_DATA_DIR=/var/lib/dqlited\nmkdir /var/lib/dqlited-tls');
+    await host.type("echo 'backup: { to: /mnt/backup }' > /etc/dqlited/dqlited.yaml");
+  }
+  const withTokens = async (output: string, block: string) => {
+    const tokens = tokensIn(output);
+    await Promise.all(others.map((host, at) => host.type(block.replace('TOKEN', tokens[at]))));
+    await allReady(hosts);
+  };
+  const isWell = () => first.expect('dqlited status', /all is well/);
+  await withTokens(await first.type(onFirst), onOthers);
+  // Commands would find these by themselves, but only if the server answers within a second.
+  for (const host of hosts) {
+    await host.type(`export DQLITED_SERVERS=${host.ip}:9001 DQLITED_TLS_DIR=/var/lib/dqlited-tls`);
+  }
+  await first.type(sql("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')"));
+  await first.expect(archived, /^kept/);
+  const moment = new Date().toISOString();
+
+  await t.test('the commands that only look', async (t) => {
+    await isWell();
+    t.match(await first.type(runbook('The disks are full')[0]), /Avail/);
+    await first.expect(runbook('Upgrade and downgrade')[0], /10\.0\.0\.\d:9001/);
+  });
+
+  await t.test('the certificates have expired', async (t) => {
+    const inFolder = (name: string) =>
+      readFileSync(join(first.home, 'dqlited-certs', name), 'utf8');
+    const authority = { certificate: inFolder('ca.crt'), key: inFolder('ca.key') };
+    for (const host of hosts) {
+      await host.type('sudo systemctl stop dqlited');
+      const key = publicKeyOf(await host.type('cat /var/lib/dqlited-tls/tls.key'));
+      const holder = { name: host.ip, hosts: [host.ip], isServer: true };
+      host.write('expired.crt', await signCertificate(authority, holder, key, 0.5));
+      await host.type('cp expired.crt /var/lib/dqlited-tls/tls.crt');
+    }
+    const [renewal, byToken] = runbook('The certificates have expired');
+    await withTokens(await first.type(renewal), byToken);
+    t.match(await others[1].type(notes()), /kept/);
+  });
+
+  await t.test('the majority is lost', async (t) => {
+    const [look, recover, rejoin] = runbook('The majority is lost');
+    await first.type(sql('DELETE FROM notes'));
+    await first.expect(archived, /\|0$/m);
+    for (const host of others) await host.type('sudo systemctl stop dqlited');
+    await first.type(`${look}${recover}`);
+    await first.ready();
+    await Promise.all(others.map((host) => host.type(rejoin)));
+    await allReady(hosts);
+    await first.type(sql("INSERT INTO notes VALUES ('later')"));
+    await first.expect(archived, /^later\|1$/m);
+    await first.type('dqlited backup verify --from /mnt/backup');
+    t.match(await first.type('ls /mnt/backup'), /^\w+\n$/, 'all members write the old archive');
+  });
+
+  await t.test('a wrong DELETE from before the recovery', async (t) => {
+    const [beside, inPlace] = runbook('A wrong DELETE').map((block) =>
+      block
+        .replace(/--at "[^"]*"/, `--at ${moment}`)
+        .replace('sudo ', '')
+        .trim(),
+    );
+    await first.type(beside);
+    t.match(await first.type(notes('app_before')), /kept/);
+    const inTerminal = (answer: string) => `echo ${answer} | script -qec '${inPlace}' /dev/null`;
+    t.match(await first.type(`${inTerminal('no')} || true`), /nothing was restored/);
+    t.match(await first.type(notes()), /later/);
+    await first.type(inTerminal('app'));
+    t.match(await first.type(notes()), /kept/);
+  });
+
+  await t.test('everything is lost', async (t) => {
+    await first.expect(archived, /^kept/);
+    const [clear, restore, rejoin] = runbook('Everything is lost');
+    for (const host of hosts) await host.type(clear);
+    await first.type(restore);
+    await first.ready();
+    await Promise.all(others.map((host) => host.type(rejoin)));
+    await allReady(hosts);
+    await isWell();
+    t.match(await others[1].type(notes()), /kept/);
+  });
+});
