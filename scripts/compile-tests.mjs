@@ -8,7 +8,9 @@
 import { createHash } from 'node:crypto';
 import {
   existsSync,
+  linkSync,
   mkdirSync,
+  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -38,7 +40,7 @@ export function compiledPath(path, tree = compiledRoot) {
 
 /** Brings the compiled tree up to date. */
 export async function compileTests() {
-  const known = existsSync(manifestPath) ? JSON.parse(readFileSync(manifestPath, 'utf8')) : {};
+  const known = readManifest();
   const compiler = digest(root, version, readFileSync(import.meta.filename));
   const current = { tap: digest(compiler, readFileSync(join(root, 'package-lock.json'))) };
   const jobs = current.tap === known.tap ? [] : [bundleTap()];
@@ -55,6 +57,26 @@ export async function compileTests() {
   for (const path of removed) rmSync(compiledPath(path), { force: true });
   await Promise.all(jobs);
   replaceFile(manifestPath, JSON.stringify(current));
+}
+
+/**
+ * Copies the compiled tree, with `source` as the content of the file at `path`. Returns the folder of
+ * the copy, which the caller removes.
+ */
+export async function compileVariant(path, source) {
+  const tree = mkdtempSync(`${compiledRoot}-variant-`);
+  const paths = Object.keys(readManifest()).filter((key) => key.endsWith('.ts'));
+  for (const folder of new Set(paths.map(dirname))) {
+    mkdirSync(join(tree, folder), { recursive: true });
+  }
+  // Hard links are safe, because a file is always replaced and never overwritten.
+  for (const one of paths) linkSync(compiledPath(one), compiledPath(one, tree));
+  await compileFile(path, source, tree);
+  return tree;
+}
+
+function readManifest() {
+  return existsSync(manifestPath) ? JSON.parse(readFileSync(manifestPath, 'utf8')) : {};
 }
 
 /** Compiles `source` as the content of the file at `path`, and writes the result into `tree`. */

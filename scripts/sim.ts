@@ -18,16 +18,19 @@ const program = new Command('npm run sim --')
   .option('--seeds <a..b>', 'the seeds to run', rangeOf, [1, 1000])
   .option('--trace <lines>', 'how many of the last events to show for a failure', count, 0)
   .option('--planted <seeds>', 'look for the planted bugs, each in up to this many seeds', count)
+  .option('--bug <text>', 'look only for the planted bugs with this text in their names', '')
   .option('--parallel <n>', 'how many planted bugs to look for at a time', count, 2)
   .option('--write', `write the table of planted bugs to ${page.file}`)
   .parse();
-const { seeds, trace, planted, parallel, write } = program.opts<{
+const { seeds, trace, planted, bug, parallel, write } = program.opts<{
   readonly seeds: readonly [number, number];
   readonly trace: number;
   readonly planted?: number;
+  readonly bug: string;
   readonly parallel: number;
   readonly write?: true;
 }>();
+if (write && bug !== '') program.error('error: --write needs all bugs, so it cannot go with --bug');
 const failed =
   planted === undefined
     ? await runSeeds(...seeds, trace)
@@ -82,20 +85,20 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
 /** @returns how many were not found */
 async function runPlanted(limit: number, parallel: number, write: boolean): Promise<number> {
   const found = new Map<string, Found>();
-  const names = Object.keys(plantedBugs);
+  const names = Object.keys(plantedBugs).filter((name) => name.includes(bug));
   await seekAll(
     names,
     () => limit,
-    (name, result) => {
+    (name, { found: result, otherFailures }) => {
       if (result !== undefined) found.set(name, result);
       print(`${result === undefined ? `not in ${limit}` : result.seeds}: ${name}`);
+      for (const failure of otherFailures) print(`  does not count: ${failure}`);
     },
     parallel,
   );
-  const table = plantedTable(plantedBugs, found, limit);
-  print(table);
   print(`${found.size} of ${names.length} found`);
   if (write) {
+    const table = plantedTable(plantedBugs, found, limit);
     const path = join(import.meta.dirname, '..', page.file);
     writeFileSync(path, replaced(readFileSync(path, 'utf8'), { ...page, print: () => table }));
   }

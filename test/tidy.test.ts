@@ -329,8 +329,8 @@ t.test('every source file exports something and every test tests', (t) => {
 });
 
 t.test('another file uses each exported constant, function and class', (t) => {
-  // Node and drizzle-kit use these.
-  const exceptions = ['initialize', 'postsTags'];
+  // drizzle-kit uses this one.
+  const exceptions = ['postsTags'];
   const texts = code.map((path) => ({ path, text: withoutComments(read(path)) }));
   const uses = new Map<string, number>();
   for (const { text } of texts) {

@@ -1,8 +1,5 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { join } from 'node:path';
 import t from 'tap';
-import { planted } from '../sim/plant.ts';
+import { failuresIn, planted, runPlanted } from '../sim/plant.ts';
 import { ciOnly } from '../support/settings.ts';
 import { archiveBugs } from './planted-bugs.ts';
 
@@ -14,18 +11,9 @@ t.test('the source still holds the text that each planted bug replaces', (t) => 
 });
 
 t.test('tests with the simulated bucket find the planted bugs', ciOnly, async (t) => {
-  for (const [name, { seed }] of Object.entries(archiveBugs)) {
-    const script = join(import.meta.dirname, 'planted-entry.ts');
-    const child = spawn(process.execPath, ['--import=tsx', script, name], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-      // biome-ignore lint/style/noProcessEnv: the test in the new process reads its settings there
-      env: { ...process.env, ARCHIVE_SEED: String(seed), ARCHIVE_SEEDS: '1' },
-    });
-    let report = '';
-    child.stdout.on('data', (chunk) => {
-      report += chunk;
-    });
-    await once(child, 'close');
-    t.match(report, /^not ok/m, name);
+  for (const [name, bug] of Object.entries(archiveBugs)) {
+    const variables = [`ARCHIVE_SEED=${bug.seed}`, 'ARCHIVE_SEEDS=1'];
+    const { out } = await runPlanted(bug, `test/archive/${bug.test}.test.ts`, { variables });
+    t.match(failuresIn(out).join('\n'), bug.fails, name);
   }
 });

@@ -1,9 +1,11 @@
-import type { PlantedBug } from '../sim/planted-bug.ts';
+import type { Plantable } from '../sim/planted-bug.ts';
 
 /** A bug in the archive, the test that finds it, and a seed with which it does: `aims` in simulated-world.ts tells which seeds look for what. */
-interface ArchiveBug extends PlantedBug {
+interface ArchiveBug extends Plantable {
   readonly test: 'deaths' | 'simulation';
   readonly seed: number;
+  /** The message of the check that must fail. */
+  readonly fails: RegExp;
 }
 
 const storeMerged =
@@ -22,6 +24,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'a server that dies in between leaves a gap in the log',
     test: 'deaths',
     seed: 2,
+    fails: /the archive lacks what was written/,
   },
   'a piece counts as stored before the bucket has it': {
     file: 'src/archive/writing-tenure.ts',
@@ -35,6 +38,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'the servers call the archive newer than it is',
     test: 'deaths',
     seed: 2,
+    fails: /is in the archive, but entry \d+ is not/,
   },
   'the time of the newest entry is taken when the leader has answered': {
     file: 'src/archive/writing-tenure.ts',
@@ -47,6 +51,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'what was written while the answer was on its way counts as archived',
     test: 'simulation',
     seed: 6,
+    fails: /is not one that the cluster had after/,
   },
   'the log is removed up to the newest snapshot': {
     file: 'src/archive/expiry.ts',
@@ -59,6 +64,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'moments that should be kept are lost',
     test: 'simulation',
     seed: 1,
+    fails: /the archive lacks what was written between/,
   },
   'a server continues a timeline whose end it has not compared': {
     file: 'src/archive/continuity.ts',
@@ -69,6 +75,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'after directories came back from a copy, a restore mixes two histories',
     test: 'simulation',
     seed: 11,
+    fails: /was restored up to entry/,
   },
   'jumps of the clock are not stored': {
     file: 'src/archive/writing-tenure.ts',
@@ -81,5 +88,6 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'a restore ends at the first time from the future',
     test: 'simulation',
     seed: 4,
+    fails: /was restored up to entry/,
   },
 };

@@ -1,8 +1,5 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { join } from 'node:path';
 import t from 'tap';
-import { planted } from '../sim/plant.ts';
+import { failuresIn, planted, runPlanted } from '../sim/plant.ts';
 import { ciOnly } from '../support/settings.ts';
 import { testedBugs } from './planted-bugs.ts';
 
@@ -14,20 +11,12 @@ t.test('the source still holds the text that each planted bug replaces', (t) => 
 });
 
 t.test(
-  'tests find the bugs that are planted in the page map and in handovers',
+  'the named tests find the bugs that the simulator does not',
   ciOnly,
   async (t) => {
-    for (const name of Object.keys(testedBugs)) {
-      const script = join(import.meta.dirname, 'planted-entry.ts');
-      const child = spawn(process.execPath, ['--import=tsx', script, name], {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      });
-      let report = '';
-      child.stdout.on('data', (chunk) => {
-        report += chunk;
-      });
-      await once(child, 'close');
-      t.match(report, /^not ok/m, name);
+    for (const [name, bug] of Object.entries(testedBugs)) {
+      const failures = failuresIn((await runPlanted(bug, `test/${bug.test}`)).out);
+      t.ok(failures.includes(bug.fails), name, { wanted: bug.fails, failures });
     }
   },
 );

@@ -1,12 +1,14 @@
-import type { PlantedBug } from '../sim/planted-bug.ts';
+import type { Plantable } from '../sim/planted-bug.ts';
 
 /** A bug that the simulator does not meet, or seldom, and a test that finds it. */
-export interface TestedBug extends PlantedBug {
+export interface TestedBug extends Plantable {
   /** The path of the test, from `test` on. */
   readonly test: string;
+  /** The name of the test in that file that must fail. */
+  readonly fails: string;
 }
 
-/** Bugs in the page map, and in what the main thread and SQL threads hand to each other. */
+/** Bugs in Raft's reads, in the page map, and in what the main thread and SQL threads hand to each other. */
 export const testedBugs: Readonly<Record<string, TestedBug>> = {
   'pages that only an older version has are used again at once': {
     file: 'src/vfs/versions/database.ts',
@@ -18,6 +20,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     ],
     why: 'a snapshot or a read that has begun finds pages of later writes',
     test: 'vfs/page-store.test.ts',
+    fails: 'random transactions, pins, drops and commits show every version its own pages',
   },
   'nodes that only an older version has are used again at once': {
     file: 'src/vfs/versions/database.ts',
@@ -29,6 +32,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     ],
     why: 'a read that has begun finds other pages, or none',
     test: 'vfs/page-store.test.ts',
+    fails: 'random transactions, pins, drops and commits show every version its own pages',
   },
   'a version is not kept while an SQL thread reads it': {
     file: 'src/sql/thread/thread-job.ts',
@@ -38,18 +42,21 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     ],
     why: 'a transaction on the thread finds pages of later writes',
     test: 'gateway/sql-threads.test.ts',
+    fails: 'a transaction on an SQL thread sees one version while others write',
   },
   'a transfer overtakes what was proposed before it': {
     file: 'src/replica/proposals.ts',
     patches: [{ find: 'else this.#group.sendNow();', replace: 'else this.#group.goOn();' }],
     why: 'a write that was there before the handover is lost with it',
     test: 'sql/group-commit.test.ts',
+    fails: 'all transactions leave at once when a handover begins',
   },
   'an SQL thread sends all rows of a read that has moved': {
     file: 'src/gateway/execution/thread-call.ts',
     patches: [{ find: 'stopped?.sentRows : undefined', replace: 'undefined : undefined' }],
     why: 'the client gets the first rows twice',
     test: 'gateway/sql-threads.test.ts',
+    fails: 'a read that moves after its first rows goes on with the next one',
   },
   'a transaction on an SQL thread writes without regard to others': {
     file: 'src/gateway/writes/write-access.ts',
@@ -61,6 +68,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     ],
     why: 'it undoes what others have written since it began',
     test: 'gateway/sql-threads.test.ts',
+    fails: 'a transaction on an SQL thread sees one version while others write',
   },
   'temporary tables stay behind when a statement moves': {
     file: 'src/sql/thread/statement-runner.ts',
@@ -72,5 +80,16 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     ],
     why: 'the statement does not find them',
     test: 'gateway/moved-sessions.test.ts',
+    fails: 'temporary tables go to the thread with a statement, and come back',
+  },
+  'a new leader answers reads before its barrier is committed': {
+    file: 'src/raft/reads.ts',
+    patches: [
+      { find: ' || !knowsCommitted(core, leader)', replace: '' },
+      { find: 'core.appliedIndex < leader.barrierIndex ||', replace: '' },
+    ],
+    why: 'the leader does not know yet what is committed, and answers with old values',
+    test: 'raft/interaction.test.ts',
+    fails: 'lease.txt',
   },
 };

@@ -1,33 +1,66 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { register } from 'node:module';
-import { tmpdir } from 'node:os';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import type { PlantedBug } from './planted-bug.ts';
+import { text } from 'node:stream/consumers';
+import type { Plantable } from './planted-bug.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 
+const compiler = (await import(join(root, 'scripts/compile-tests.mjs'))) as {
+  compileTests(): Promise<void>;
+  compileVariant(path: string, source: string): Promise<string>;
+  compiledPath(path: string, tree: string): string;
+};
+let compiling: Promise<void> | undefined;
+
 /** The source text with the bug in it. @throws Error when an old text is missing, or is there twice */
-export function planted({ file, patches }: PlantedBug): string {
-  let text = readFileSync(join(root, file), 'utf8');
+export function planted({ file, patches }: Plantable): string {
+  let source = readFileSync(join(root, file), 'utf8');
   for (const { find, replace } of patches) {
-    const count = text.split(find).length - 1;
+    const count = source.split(find).length - 1;
     if (count !== 1) throw new Error(`${file} must hold this once, not ${count} times: ${find}`);
-    text = text.replace(find, () => replace);
+    source = source.replace(find, () => replace);
   }
-  return text;
+  return source;
 }
 
-/** Makes later imports in this process load the source file with the bug. The source tree does not change. */
-export function plant(bug: PlantedBug): void {
-  const directory = mkdtempSync(join(tmpdir(), 'dqlited-plant-'));
-  process.once('exit', () => rmSync(directory, { recursive: true }));
-  const copy = join(directory, 'copy.mts');
-  writeFileSync(copy, planted(bug));
-  register('./plant-hook.mjs', import.meta.url, {
-    data: {
-      original: pathToFileURL(join(root, bug.file)).href,
-      copy: pathToFileURL(copy).href,
-    },
-  });
+/** How a program with a planted bug has ended. */
+export interface PlantedRun {
+  readonly code: number | null;
+  readonly out: string;
+  readonly err: string;
+}
+
+/**
+ * Runs the TypeScript file `program` in a new process whose threads all have the bug. The source tree
+ * does not change.
+ */
+export async function runPlanted(
+  bug: Plantable,
+  program: string,
+  { args = [], variables = [] }: { args?: readonly string[]; variables?: readonly string[] } = {},
+): Promise<PlantedRun> {
+  compiling ??= compiler.compileTests();
+  await compiling;
+  const tree = await compiler.compileVariant(bug.file, planted(bug));
+  try {
+    const command = [...variables, process.execPath, compiler.compiledPath(program, tree), ...args];
+    const child = spawn('env', command, { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] });
+    const [out, err] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'close'),
+    ]);
+    return { code: child.exitCode, out, err };
+  } finally {
+    rmSync(tree, { recursive: true });
+  }
+}
+
+/** The names of the tests and assertions that have failed in a TAP report. */
+export function failuresIn(report: string): string[] {
+  return [...report.matchAll(/^ *not ok \d+ - (.*?)(?: # time=.*)?$/gm)].map(
+    ([, name = '']) => name,
+  );
 }

@@ -2,12 +2,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { ciOnly, numberSetting } from '../support/settings.ts';
+import { invariantOf } from './invariants.ts';
 import { planted } from './plant.ts';
 import { plantedBugs } from './planted-bugs.ts';
-import { seekAll } from './seek.ts';
+import { type Search, seekAll } from './seek.ts';
+import { Violation } from './violation.ts';
 
 /** How many seeds to run for each bug. 0: look only for the bugs that a few seeds find. */
-const seedsLimit = numberSetting('SIM_PLANTED', 0);
+const seedsLimit = numberSetting('SIM_PLANTED', { short: 0, full: 0, nightly: 3000 });
 const all = seedsLimit > 0;
 
 t.setTimeout(all ? 4 * 3600 * 1000 : 900_000);
@@ -32,17 +34,21 @@ t.test('test/sim/README.md has a row for every planted bug', (t) => {
   t.end();
 });
 
+t.test('a crash of the planted code violates no invariant', (t) => {
+  t.equal(
+    invariantOf(new TypeError("Cannot read properties of undefined (reading 'term')")),
+    undefined,
+  );
+  t.equal(invariantOf(new Violation('1 and 2 both lead term 3')), 'one leader per term');
+  t.end();
+});
+
 t.test('the simulator finds the planted bugs', all ? {} : ciOnly, async (t) => {
-  const wanted = Object.keys(plantedBugs).filter(
-    (name) => all || plantedBugs[name]?.within !== undefined,
-  );
-  await seekAll(
-    wanted,
-    (name) => (all ? seedsLimit : (plantedBugs[name]?.within ?? 0)),
-    (name, found) => {
-      const how =
-        found === undefined ? 'not found' : `seed ${found.seeds}: ${found.error.split('\n')[0]}`;
-      t.ok(found, `${name} (${how})`);
-    },
-  );
+  const seedsFor = (name: string) => (all ? seedsLimit : (plantedBugs[name]?.within ?? 0));
+  const wanted = Object.keys(plantedBugs).filter((name) => seedsFor(name) > 0);
+  const check = (name: string, { found, otherFailures }: Search) => {
+    const how = found ? `seed ${found.seed} violates "${found.invariant}"` : 'not found';
+    t.ok(found, `${name} (${how})`, { violates: plantedBugs[name]?.violates, otherFailures });
+  };
+  await seekAll(wanted, seedsFor, check);
 });

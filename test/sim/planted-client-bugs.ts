@@ -13,6 +13,7 @@ export const clientBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the write is executed twice',
     once: true,
     within: 10,
+    violates: ['writes happen once'],
   },
   'a request counts although its client has given it up': {
     file: 'packages/client/src/outcomes.ts',
@@ -24,5 +25,6 @@ export const clientBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the client has sent the write again, and the late request executes it, too',
     once: true,
+    violates: ['writes happen once'],
   },
 };

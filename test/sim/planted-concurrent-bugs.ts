@@ -15,6 +15,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'write skew: two transactions each change what the other has read',
     rule: 'write skew',
     within: 240,
+    violates: ['concurrent transactions keep their rule'],
   },
   'a repeated read may find more rows than before': {
     file: 'src/sql/thread/repetition.ts',
@@ -27,6 +28,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'phantoms: a transaction commits although a row has appeared in a range that it has read',
     rule: 'phantoms',
     within: 240,
+    violates: ['concurrent transactions keep their rule'],
   },
   "pages from SQLite's cache do not count as touched": {
     file: 'src/vfs/files/main-file.ts',
@@ -34,6 +36,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a transaction commits although a page has changed that an earlier one left in the cache',
     rule: 'lost updates',
     within: 240,
+    violates: ['concurrent transactions keep their rule'],
   },
   'a concurrent transaction runs again without foreign keys': {
     file: transaction,
@@ -49,6 +52,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a child is committed whose parent another transaction has deleted',
     rule: '(foreign keys)',
     within: 240,
+    violates: ['concurrent transactions keep their rule'],
   },
   'changed pages of indexes are no conflict': {
     file: 'src/vfs/versions/touched-pages.ts',
@@ -66,6 +70,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'two rows get the same value in a unique index, and the index loses an entry',
     rule: 'unique indexes',
     within: 240,
+    violates: ['concurrent transactions keep their rule'],
   },
   'an error of a repeated statement is no conflict': {
     file: 'src/sql/thread/repetition.ts',
@@ -78,5 +83,6 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a transaction commits without a statement that a constraint now refuses',
     rule: 'lost updates',
     within: 240,
+    violates: ['concurrent transactions keep their rule'],
   },
 };

@@ -12,6 +12,7 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a server that has lost its disk founds a second cluster while the others are down',
     forming: true,
     within: 20,
+    violates: ['at most one cluster forms'],
   },
   'members without a leader do not count': {
     file: 'src/cluster/forming/next-step.ts',
@@ -24,6 +25,7 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a founder that comes late wants to found another cluster, and the others lack its vote',
     forming: true,
     within: 20,
+    violates: ['all servers join one cluster'],
   },
   'a cluster is founded without asking the others whether they agree': {
     file: 'src/cluster/forming/formation.ts',
@@ -32,5 +34,6 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'two servers found different clusters, and no majority has the log of one of them',
     forming: true,
+    violates: ['at most one cluster forms', 'all servers join one cluster'],
   },
 };

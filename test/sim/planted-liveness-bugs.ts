@@ -10,11 +10,13 @@ export const livenessBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the leader steps down in the middle of every transfer, and nothing is ever written again',
     within: 100,
+    violates: ['a majority serves clients in time'],
   },
   'a leader only counts the answers of C servers': {
     file: 'src/raft/reads.ts',
     patches: [{ find: '  if (voters(core).some(needsEntry)) appendBarrier(core);\n', replace: '' }],
     why: 'after lost messages the leader cannot prove its leadership, and reads hang',
     within: 100,
+    violates: ['a majority serves clients in time'],
   },
 };

@@ -12,6 +12,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the server votes twice in one term',
     within: 100,
+    violates: ['one vote per term', 'one leader per term'],
   },
   'a server votes for every candidate': {
     file: 'src/raft/election.ts',
@@ -23,6 +24,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'one term has two leaders',
     within: 60,
+    violates: ['one leader per term', 'one vote per term', 'votes are durable before they count'],
   },
   'a server sends its vote before the vote is durable': {
     file: 'src/raft/election.ts',
@@ -34,6 +36,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a power cut removes a vote that the candidate has counted',
     within: 20,
+    violates: ['votes are durable before they count'],
   },
   'a candidate counts its own vote before the vote is durable': {
     file: 'src/raft/election.ts',
@@ -45,6 +48,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       { find: 'core.durableWrite >= state.voteWrite', replace: 'core.durableWrite >= 0' },
     ],
     why: 'the candidate wins, crashes, forgets its vote and votes for another server',
+    violates: ['votes are durable before they count'],
+    within: 150,
   },
   'an election compares only the lengths of the logs': {
     file: 'src/raft/election.ts',
@@ -55,6 +60,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a server that lacks committed entries becomes leader',
+    violates: ['leader completeness'],
   },
   'a follower votes although it has just heard from the leader': {
     file: 'src/raft/election.ts',
@@ -65,11 +71,13 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the old leader still has its lease when the new leader is elected',
+    violates: ['no election during a lease'],
   },
   'a server that starts forgets its promise when one other server does not lead': {
     file: 'src/raft/inquiry.ts',
     patches: [{ find: 'possibleLeaders(core).every(', replace: 'possibleLeaders(core).some(' }],
     why: 'the leader relies on the promise for its lease',
+    violates: ['no election during a lease'],
   },
   'a follower confirms entries before they are durable': {
     file: 'src/raft/following.ts',
@@ -80,11 +88,15 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the leader counts a copy that a power cut removes',
+    violates: ['entries are durable before they are confirmed'],
+    within: 150,
   },
   'a leader counts its own copy before it is durable': {
     file: 'src/raft/replication.ts',
     patches: [{ find: 'own: log.durableIndex,', replace: 'own: log.lastIndex,' }],
     why: 'an entry is committed although too few disks hold it',
+    violates: ['a majority holds each committed entry'],
+    within: 150,
   },
   'a leader commits an entry of an older term by counting copies': {
     file: 'src/raft/replication.ts',
@@ -96,6 +108,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a committed entry is overwritten (figure 8 of the Raft paper)',
     within: 60,
+    violates: ['only entries of the current term commit by counting'],
   },
   'standbys count for the majority': {
     file: 'src/raft/quorum.ts',
@@ -107,6 +120,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the next leader may lack a committed entry that only standbys hold',
     within: 300,
+    violates: ['a majority holds each committed entry'],
   },
   'a follower does not compare the term of the previous entry': {
     file: 'src/raft/following.ts',
@@ -118,6 +132,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: "a follower appends entries although its log differs from the leader's",
     within: 300,
+    violates: ['log matching'],
   },
   'a follower confirms its whole log': {
     file: 'src/raft/following.ts',
@@ -128,6 +143,11 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the leader counts copies of entries that came from a deposed leader',
+    violates: [
+      'entries are durable before they are confirmed',
+      'a majority holds each committed entry',
+    ],
+    within: 150,
   },
   'a follower commits entries that it has not compared with the leader': {
     file: 'src/raft/following.ts',
@@ -138,6 +158,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the follower applies entries that may still be replaced',
+    violates: ['committed entries never change'],
   },
   'a repeated message truncates the log': {
     file: 'src/raft/following.ts',
@@ -149,23 +170,14 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'an old message removes entries that the follower has confirmed since',
     within: 10,
+    violates: ['committed entries never change'],
   },
   'conflicting entries stay on the disk': {
     file: 'src/raft/following.ts',
     patches: [{ find: '    outbox.truncate(index);\n', replace: '' }],
     why: 'the log on the disk differs from the log in memory',
     within: 200,
-  },
-  'a new leader answers reads before its barrier is committed': {
-    file: 'src/raft/reads.ts',
-    patches: [
-      {
-        find: '  return core.commitIndex >= leader.barrierIndex;',
-        replace: '  return core.commitIndex >= 0 && leader.barrierIndex >= 0;',
-      },
-      { find: 'core.appliedIndex < leader.barrierIndex ||', replace: '' },
-    ],
-    why: 'the leader does not know yet what is committed, and answers with old values',
+    violates: ['log matching'],
   },
   'a leader answers reads without a check that it still leads': {
     file: 'src/raft/reads.ts',
@@ -173,6 +185,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       { find: '    core.now < leader.leaseUntil ||\n', replace: '    core.now > never ||\n' },
     ],
     why: 'a deposed leader answers with old values',
+    violates: ['reads are not stale', 'linearizability'],
   },
   'an old round of heartbeats confirms a new read': {
     file: 'src/raft/reads.ts',
@@ -183,11 +196,13 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the followers may have elected another leader since that round',
+    violates: ['reads are not stale', 'linearizability'],
   },
   "the lease starts when the follower's answer arrives": {
     file: 'src/raft/progress.ts',
     patches: [{ find: 'this.contactAt = startedAt;', replace: 'this.contactAt = this.heardAt;' }],
     why: 'the lease ends too late: it must start when the heartbeat is sent',
+    violates: ['no election during a lease'],
   },
   'the lease is longer than the promise of the followers': {
     file: 'src/raft/reads.ts',
@@ -198,6 +213,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'another leader is elected while this one still answers reads',
+    violates: ['no election during a lease'],
   },
   'a leader keeps its lease while it transfers the leadership': {
     file: 'src/raft/reads.ts',
@@ -209,6 +225,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the new leader is elected without a timeout, while the old one still answers reads',
     within: 100,
+    violates: ['no election during a lease'],
   },
   'a snapshot names the wrong term': {
     file: 'src/raft/snapshots.ts',
@@ -220,6 +237,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the log does not match the snapshot that it continues',
+    violates: ['snapshots match the log'],
+    within: 150,
   },
   'a snapshot holds the newest configuration, committed or not': {
     file: 'src/raft/snapshots.ts',
@@ -230,6 +249,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a membership change that was never committed survives in the snapshot',
+    violates: ['snapshots match the log', 'the members are those of the log'],
   },
   'a restarted server applies entries that its snapshot holds': {
     file: 'src/raft/raft.ts',
@@ -240,6 +260,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the state machine applies these entries twice',
+    violates: ['entries are applied in order'],
+    within: 150,
   },
   'a membership change does not wait for the previous one': {
     file: 'src/raft/membership.ts',
@@ -248,6 +270,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'two changes at once allow two majorities without a common server',
     within: 100,
+    violates: ['one membership change at a time'],
   },
   'a new leader changes the members before its barrier is committed': {
     file: 'src/raft/membership.ts',
@@ -258,6 +281,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'changes of two leaders are in force at the same time',
+    violates: ['a membership change waits for the barrier'],
+    within: 150,
   },
   'a configuration stays in force after its entry is truncated': {
     file: 'src/raft/log.ts',
@@ -268,6 +293,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a server counts votes of servers that are not members',
+    violates: ['the members are those of the log'],
   },
   'entries leave the memory before they are applied': {
     file: 'src/raft/log.ts',
@@ -279,6 +305,10 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the state machine cannot get them any more',
     within: 20,
+    violates: [
+      'entries are applied in order',
+      'only entries of the current term commit by counting',
+    ],
   },
   'a leader sends entries that were read for another place of the log': {
     file: 'src/raft/released-entries.ts',
@@ -290,6 +320,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the follower refuses them, and never catches up',
     within: 60,
+    violates: ['log matching', 'the cluster recovers after the last fault'],
   },
   'a leader does not step down when it is removed': {
     file: 'src/raft/membership.ts',
@@ -300,6 +331,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a server that is not a member leads the cluster',
+    violates: ['a removed leader appends nothing', 'the cluster recovers after the last fault'],
   },
   'messages are sent before the write that they depend on': {
     file: 'src/raft/driver.ts',
@@ -315,5 +347,10 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'other servers rely on data that a crash may remove',
+    violates: [
+      'votes are durable before they count',
+      'entries are durable before they are confirmed',
+    ],
+    within: 150,
   },
 };

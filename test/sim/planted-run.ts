@@ -1,26 +1,36 @@
+/**
+ * `planted-run.ts BUG SEEDS` runs seeds until one violates an invariant that the bug names, and prints
+ * a `Search` as JSON. It is started by seek.ts, in a copy of the code that has the bug.
+ */
 import { ruleOfSeed } from '../serializability/rules.ts';
-import { plant } from './plant.ts';
+import { invariantOf } from './invariants.ts';
 import { plantedBugs } from './planted-bugs.ts';
+import { runForming } from './run-forming.ts';
+import { runSeed } from './run-seed.ts';
+import type { Found, Search } from './seek.ts';
 
-/** `planted-run.ts BUG FIRST LAST` plants a bug, runs seeds until one finds it, and prints the result as JSON. */
-const [name = '', first = '1', last = '1'] = process.argv.slice(2);
+/** A bug that ends this many seeds in other ways most likely names the wrong invariant. */
+const MAX_OTHER_FAILURES = 30;
+
+const [name = '', limit = '1'] = process.argv.slice(2);
 const bug = plantedBugs[name];
 if (bug === undefined) throw new Error(`no bug is called ${name}`);
-plant(bug);
-// The modules are loaded after the bug is planted.
-const { runSeed } = await import('./run-seed.ts');
-const { runForming } = await import('./run-forming.ts');
 
-let found: { seed: number; seeds: number; error: string } | undefined;
-const step = bug.step ?? 1;
-for (let seeds = Number(first); seeds <= Number(last); seeds++) {
-  const seed = seeds * step;
+let found: Found | undefined;
+const otherFailures: string[] = [];
+for (let seeds = 1; seeds <= Number(limit) && otherFailures.length < MAX_OTHER_FAILURES; seeds++) {
+  const seed = seeds * (bug.step ?? 1);
   if (bug.rule !== undefined && !ruleOfSeed(seed).includes(bug.rule)) continue;
   const outcome = bug.forming
     ? await runForming(seed, 3, true)
     : await runSeed(seed, 0, bug.rule ? 'concurrent' : bug.once && 'once');
   if (outcome.kind === 'passed') continue;
-  found = { seed, seeds, error: String(outcome.error) };
-  break;
+  const invariant = invariantOf(outcome.error);
+  if (invariant !== undefined && bug.violates.includes(invariant)) {
+    found = { seed, seeds, invariant };
+    break;
+  }
+  otherFailures.push(`seed ${seed}: ${String(outcome.error).split('\n')[0]}`);
 }
-process.stdout.write(`${JSON.stringify({ name, found })}\n`);
+const search: Search = { found, otherFailures };
+process.stdout.write(`${JSON.stringify(search)}\n`);

@@ -13,6 +13,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a client gets a success for a write that is lost when the leader changes',
     step: 10,
     within: 150,
+    violates: ['acknowledged writes are kept', 'linearizability'],
   },
   'the gateway sends rows of a transaction before they are committed': {
     file: 'src/gateway/execution/streamed-reads.ts',
@@ -24,6 +25,8 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a client sees changes that are lost when the leader changes',
     step: 10,
+    violates: ['linearizability'],
+    within: 150,
   },
   'the gateway reads without a check that its server still leads': {
     file: 'src/gateway/reads/answer-conditions.ts',
@@ -35,6 +38,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a deposed leader answers with old rows',
     step: 10,
+    violates: ['reads are not stale', 'linearizability'],
   },
   'a check of the leadership also confirms reads that came after it began': {
     file: 'src/gateway/reads/shared-question.ts',
@@ -45,6 +49,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the leader may be deposed after the check began, and then answers with old rows',
+    violates: ['reads are not stale', 'linearizability'],
   },
   'a follower reads without a question to the leader': {
     file: 'src/gateway/reads/follower-proof.ts',
@@ -55,12 +60,14 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a client does not see what was acknowledged to another one',
     step: 2,
     within: 60,
+    violates: ['reads are not stale'],
   },
   'a follower shows an entry before the leader does': {
     file: 'src/gateway/reads/follower-proof.ts',
     patches: [{ find: 'return this.#shownIndex <= reads.leaderIndex;', replace: 'return true;' }],
     why: 'the next read, on the leader, finds older data',
     step: 2,
+    violates: ['reads are not stale', 'linearizability'],
   },
   'a follower does not wait until the newest entry is applied': {
     file: 'src/gateway/reads/follower-reads.ts',
@@ -68,12 +75,14 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a client does not see what was acknowledged to another one',
     step: 2,
     within: 60,
+    violates: ['reads are not stale'],
   },
   'the age of old data is counted from the answer of the leader': {
     file: 'src/gateway/reads/follower-reads.ts',
     patches: [{ find: 'this.#currentAt = askedAt;', replace: 'this.#currentAt = clock.now();' }],
     why: 'a client gets data that is older than it accepts',
     step: 2,
+    violates: ['reads are not stale'],
   },
   'the entry of several transactions has only the pages of the last one': {
     file: 'src/replica/outgoing.ts',
@@ -81,6 +90,11 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the other servers miss rows that clients were told are written',
     step: 2,
     within: 150,
+    violates: [
+      'all servers have the same state',
+      'acknowledged writes are kept',
+      'linearizability',
+    ],
   },
   'a change counter of a database is used twice': {
     file: 'src/vfs/versions/change-counter.ts',
@@ -88,12 +102,18 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'an SQL connection uses old pages from its cache',
     step: 10,
     within: 150,
+    violates: ['acknowledged writes are kept', 'linearizability'],
   },
   'a server executes SQL before its snapshot is restored': {
     file: 'src/replica/leadership.ts',
     patches: [{ find: '    if (this.#restoring) return undefined;\n', replace: '' }],
     why: 'a new leader that is still restoring answers from half a database',
     step: 10,
+    violates: [
+      'all servers have the same state',
+      'acknowledged writes are kept',
+      'linearizability',
+    ],
   },
   'a snapshot is restored while the previous one is still being restored': {
     file: 'src/replica/restorer.ts',
@@ -105,6 +125,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'two snapshots write to the same databases at once',
     step: 10,
+    violates: ['all servers have the same state', 'committed entries can be applied'],
   },
   'a long write does not look whether others have changed what it has read': {
     file: 'src/gateway/execution/long-write.ts',
@@ -113,6 +134,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     // Few seeds meet this bug, and this one does. When the code changes, look for another one among the multiples of 10.
     step: 1280,
     within: 60,
+    violates: ['acknowledged writes are kept', 'linearizability'],
   },
   'an SQL thread does not repeat the statements of the transaction': {
     file: 'src/sql/thread/statement-runner.ts',
@@ -125,6 +147,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a transaction commits without its first writes',
     step: 10,
     within: 60,
+    violates: ['acknowledged writes are kept', 'linearizability'],
   },
   'a new version changes the page map of the version before': {
     file: 'src/vfs/versions/page-map.ts',
@@ -137,6 +160,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'clients see what is not committed, and what was dropped comes back',
     step: 10,
     within: 60,
+    violates: ['all servers have the same state', 'linearizability'],
   },
   'a server keeps the parts of a transaction whose leader is lost': {
     file: 'src/replica/applier.ts',
@@ -146,6 +170,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the next large transaction begins with pages of the lost one',
     step: 10,
     within: 150,
+    violates: ['committed entries can be applied'],
   },
   'a former leader forgets the parts that are committed': {
     file: 'src/replica/own-entries.ts',
@@ -153,6 +178,7 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'the next leader commits the rest, and this server has only half of the transaction',
     step: 10,
     within: 150,
+    violates: ['committed entries can be applied'],
   },
   'a snapshot is taken between two parts of a transaction': {
     file: 'src/raft/snapshots.ts',
@@ -160,5 +186,6 @@ export const sqlBugs: Readonly<Record<string, PlantedBug>> = {
     why: 'a server that restores it lacks the first parts',
     step: 10,
     within: 150,
+    violates: ['committed entries can be applied'],
   },
 };

@@ -11,6 +11,8 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'after a power cut a server votes a second time in one term',
+    violates: ['a restart keeps the vote'],
+    within: 150,
   },
   'the directory of a new snapshot is not synced': {
     file: 'src/storage/snapshot/snapshot-files.ts',
@@ -21,11 +23,13 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the log that the snapshot replaces is deleted, and a power cut then removes the snapshot too',
+    violates: ['a restart keeps the snapshot', 'a restart keeps the log'],
   },
   'a server does not sync the files that a killed process left': {
     file: 'src/storage/recovery/recover.ts',
     patches: [{ find: 'await makeVisibleDurable(store);', replace: '[] as string[];' }],
     why: 'the server relies on a vote that is not durable, and a power cut removes that vote',
+    violates: ['a restart keeps the vote', 'a restart keeps the log'],
   },
   'writes are acknowledged before they are durable': {
     file: 'src/storage/log/write-queue.ts',
@@ -38,6 +42,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a power cut removes entries that were counted as copies',
     within: 10,
+    violates: ['a restart keeps the log'],
   },
   'the log writer forgets the start of a half-filled block': {
     file: 'src/storage/log/segment-writer.ts',
@@ -48,6 +53,8 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the next write destroys the end of the batch before it',
+    violates: ['a restart keeps the log'],
+    within: 150,
   },
   'the log is truncated in memory but not on the disk': {
     file: 'src/storage/raft-store.ts',
@@ -58,6 +65,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'after a restart the log holds entries of a deposed leader again',
+    violates: ['a restart keeps the log', 'log matching'],
   },
   'old segments are removed without a sync in between': {
     file: 'src/storage/log/segments.ts',
@@ -69,11 +77,13 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'after a power cut an older segment may exist while a newer one is gone: the log has a gap',
+    violates: ['a restart keeps the log'],
   },
   'a truncation removes the oldest segment first': {
     file: 'src/storage/log/segments.ts',
     patches: [{ find: 'segments.toReversed()', replace: 'segments' }],
     why: 'a crash in the middle leaves a gap in the log',
+    violates: ['a restart keeps the log'],
   },
   'the log is removed before the snapshot that replaces it is durable': {
     file: 'src/storage/snapshot/snapshot-keeper.ts',
@@ -85,6 +95,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a crash in between leaves neither: the server loses entries that it has confirmed',
+    violates: ['a restart keeps the log', 'a restart keeps the snapshot'],
   },
   'new entries are stored before the new term': {
     file: 'src/storage/raft-store.ts',
@@ -97,6 +108,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a crash between the two writes leaves entries of a term that the server does not know',
+    violates: ['a restart keeps the vote'],
   },
   'batches of a segment are taken for single entries when they are read again': {
     file: 'src/storage/log/segment-reader.ts',
@@ -108,5 +120,6 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a follower that is behind gets other entries than the leader has',
     within: 60,
+    violates: ['log matching', 'a restart keeps the log'],
   },
 };

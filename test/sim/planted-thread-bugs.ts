@@ -6,6 +6,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/cluster/raft-thread/shared-lease.ts',
     patches: [{ find: 'this.#term[0] === term && this', replace: 'term !== undefined && this' }],
     why: 'a main thread that has not heard of the leaders in between answers from before them',
+    violates: ['reads are not stale', 'linearizability'],
   },
   'a proposal of an earlier leadership is taken': {
     file: 'src/raft/raft.ts',
@@ -16,6 +17,11 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a write that its client was told is lost is committed on top of what others wrote since',
+    violates: [
+      'all servers have the same state',
+      'linearizability',
+      'refused writes leave no trace',
+    ],
   },
   'the machine proposes while leadership is handed over': {
     file: 'src/cluster/consensus/raft-consensus.ts',
@@ -30,6 +36,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'what is proposed behind the transfer is lost with the leadership',
+    violates: ['a leader appends nothing after a handover'],
   },
   'the machine proposes while its leader is removed': {
     file: 'src/cluster/consensus/raft-consensus.ts',
@@ -40,11 +47,13 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'what is proposed behind the change is lost with the leadership',
+    violates: ['a removed leader appends nothing'],
   },
   'a snapshot is taken while another is restored': {
     file: 'src/raft/driver.ts',
     patches: [{ find: 'if (this.#restoring > 0) {', replace: 'if (this.#restoring < 0) {' }],
     why: 'the snapshot holds half of one state and half of another',
+    violates: ['all servers have the same state'],
   },
   'own entries travel twice between the threads': {
     file: 'src/cluster/raft-thread/packed-entries.ts',
@@ -53,5 +62,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
       { find: 'ticket === undefined ? entry.data.length : 0', replace: 'entry.data.length' },
     ],
     why: 'a leader applies its own transactions as if they were those of another',
+    violates: ['the cluster recovers after the last fault'],
+    within: 150,
   },
 };

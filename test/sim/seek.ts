@@ -1,43 +1,37 @@
-import { spawn } from 'node:child_process';
-import { join } from 'node:path';
+import type { Invariant } from './invariants.ts';
+import { runPlanted } from './plant.ts';
+import { plantedBugs } from './planted-bugs.ts';
 
 /** The seed that found a planted bug. */
 export interface Found {
   readonly seed: number;
   /** How many seeds were run, this one included. */
   readonly seeds: number;
-  readonly error: string;
+  readonly invariant: Invariant;
 }
 
-/** Runs up to `seeds` seeds until one finds the bug. A new process runs them, with the bug in its source code. */
-export function seek(name: string, seeds: number): Promise<Found | undefined> {
-  const script = join(import.meta.dirname, 'planted-run.ts');
-  const child = spawn(process.execPath, ['--import=tsx', script, name, '1', `${seeds}`], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    env: {},
-  });
-  let output = '';
-  let errors = '';
-  child.stdout.on('data', (chunk) => {
-    output += chunk;
-  });
-  child.stderr.on('data', (chunk) => {
-    errors += chunk;
-  });
-  return new Promise((resolve, reject) => {
-    child.on('error', reject);
-    child.on('close', (code) => {
-      if (code === 0) resolve(JSON.parse(output).found);
-      else reject(new Error(`${name}: ${errors}`));
-    });
-  });
+/** The result of the search for one bug. */
+export interface Search {
+  readonly found: Found | undefined;
+  /** Seeds that failed for a reason that the bug does not name, and so do not count. */
+  readonly otherFailures: readonly string[];
+}
+
+/** Runs up to `seeds` seeds until one finds the bug. */
+async function seek(name: string, seeds: number): Promise<Search> {
+  const bug = plantedBugs[name];
+  if (bug === undefined) throw new Error(`no bug is called ${name}`);
+  const args = [name, String(seeds)];
+  const { code, out, err } = await runPlanted(bug, 'test/sim/planted-run.ts', { args });
+  if (code !== 0) throw new Error(`${name}: ${err}`);
+  return JSON.parse(out);
 }
 
 /** Looks for several bugs, `parallel` at a time, and reports each result. */
 export async function seekAll(
   names: readonly string[],
   seedsFor: (name: string) => number,
-  onResult: (name: string, found: Found | undefined) => void,
+  onResult: (name: string, search: Search) => void,
   parallel = 2,
 ): Promise<void> {
   const left = [...names];
