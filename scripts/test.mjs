@@ -7,7 +7,7 @@
  * Arguments are test files or folders: `npm test -- test/raft/paper.test.ts test/storage`.
  */
 import { spawn } from 'node:child_process';
-import { appendFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -17,8 +17,6 @@ import { setUpOrExit } from './setup.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** Ends a file that hangs in a loop, where the timeout of its test cannot fire. */
-const FILE_TIMEOUT_MS = 20 * 60_000;
 /** How many of the slowest tasks the end of a CI run lists. */
 const SLOWEST_SHOWN = 20;
 const LOG_FILE = 'test.log';
@@ -27,6 +25,8 @@ const LOG_FILE = 'test.log';
 const inherited = process.env;
 const isCi = Boolean(inherited.CI);
 const isNightly = isCi && Boolean(inherited.NIGHTLY);
+/** Ends a file that hangs in a loop, where the timeout of its test cannot fire. */
+const FILE_TIMEOUT_MS = (isNightly ? 240 : 20) * 60_000;
 /** The third-party tools that tests run must not send telemetry. */
 const noTelemetry = { DO_NOT_TRACK: '1', CHECKPOINT_DISABLE: '1' };
 
@@ -70,10 +70,11 @@ const plan = await import(pathToFileURL(compiledPath('test/plan.ts')).href);
 
 const named = process.argv.slice(2).map((path) => relative(root, resolve(path)));
 const isWholeRun = named.length === 0;
-const tasks = isWholeRun
-  ? [...tasksFor(plannedFiles('test')), ...(isNightly ? [] : checks)]
+const tests = isWholeRun
+  ? tasksFor(plannedFiles('test'))
   : named.flatMap((path) => (isFolder(path) ? tasksFor(plannedFiles(path)) : [fileTask(path)]));
-tasks.sort((a, b) => plan.rank(a.name) - plan.rank(b.name));
+tests.sort((a, b) => plan.rank(a.name) - plan.rank(b.name));
+const tasks = isWholeRun && !isNightly ? [...checks, ...tests] : tests;
 
 writeFileSync(LOG_FILE, '');
 const progress = new Progress(tasks.length);
@@ -97,11 +98,16 @@ function plannedFiles(folder) {
     .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
     .map((path) => join(folder, path))
     .sort();
-  if (isNightly) return all.filter(plan.runsNightly);
+  if (isNightly) return all.filter((file) => plan.runsNightly(file) || hasNightlyPart(file));
   const omitted = all.filter(isCi ? plan.isNightlyOnly : plan.isLong);
   counts.skipped += omitted.length;
   leftOut.push(...omitted.map((file) => `  ${file}`));
   return all.filter((file) => !omitted.includes(file));
+}
+
+/** Whether the file has a test or an amount for the nightly run: see test/support/settings.ts. */
+function hasNightlyPart(file) {
+  return /\bnightly(Only\b|: \d)/.test(readFileSync(join(root, file), 'utf8'));
 }
 
 /** Makes one task for each folder whose files share a process, and one for each other file. */
@@ -226,6 +232,8 @@ function run(args, environment) {
   let cpuSeconds = 0;
   child.on('exit', () => {
     cpuSeconds = childCpuSeconds();
+    // Servers that a failed file leaves behind would take ports and CPU time from the next files.
+    signalGroup(child, 'SIGKILL');
   });
   return new Promise((resolve) => {
     child.on('close', (code) => {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { names, plannedPaths, runsNightly } from './plan.ts';
+import { names, plannedPaths } from './plan.ts';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
 import { until } from './support/until.ts';
@@ -83,16 +83,6 @@ t.test('a test that is left to the nightly run is skipped in CI, and only there'
   const body = "t.pass('runs'); t.pass('long', { skip: 'runs in .ci/nightly' });";
   t.match(await run(t, body, '1'), { status: 0, total: /^1 passed, 0 failed, 1 skipped$/ });
   t.match(await run(t, body, '1', '1'), { status: 1, total: /^1 passed, 1 failed$/ });
-});
-
-t.test('the nightly run has each file with a test or an amount for it', async (t) => {
-  const forgotten = readdirSync(import.meta.dirname, { recursive: true })
-    .filter((path) => path.endsWith('.test.ts') && !path.startsWith('interop/bin/'))
-    .filter((path) => path !== 'runner.test.ts' && !runsNightly(`test/${path}`))
-    .filter((path) =>
-      /\bnightly(Only\b|: )/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
-    );
-  t.strictSame(forgotten, []);
 });
 
 t.test('each entry of the plan names a file', async (t) => {
