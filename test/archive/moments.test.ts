@@ -12,7 +12,7 @@ import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.t
 t.setTimeout(240_000);
 
 const seed = numberSetting('SEED', 1);
-const moments = numberSetting('MOMENTS', { short: 15, full: 100 });
+const moments = numberSetting('MOMENTS', { short: 15, full: 40, nightly: 100 });
 const writes = 80;
 
 /** The database between two writes. All times between these are its moments. */

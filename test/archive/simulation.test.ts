@@ -6,7 +6,7 @@ import { SimulatedWorld } from './simulated-world.ts';
 t.setTimeout(600_000);
 
 const first = numberSetting('ARCHIVE_SEED', 1);
-const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 12 });
+const seeds = numberSetting('ARCHIVE_SEEDS', { short: 2, full: 4, nightly: 12 });
 
 t.test('what the archive calls complete can be restored, whatever fails', async (t) => {
   await loadHashing();

@@ -7,7 +7,7 @@ import { follow, newDatabase } from './native.ts';
 import { randomProgram } from './program.ts';
 
 const firstSeed = numberSetting('CHANGES_SEED', 1);
-const seeds = numberSetting('CHANGES_SEEDS', { short: 3, full: 16 });
+const seeds = numberSetting('CHANGES_SEEDS', { short: 3, full: 8, nightly: 16 });
 
 /** Some pages are on a disk: the target has other bytes until the promise has resolved. */
 function partlyAbsent(image, random) {

@@ -6,7 +6,7 @@ import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { opener, promises } from './promises.ts';
 
-const rounds = numberSetting('KILLED_LEADERS', { short: 3, full: 10 });
+const rounds = numberSetting('KILLED_LEADERS', { short: 3, full: 5, nightly: 10 });
 /** How often each program does something between two deaths. So all of them have survived the last one. */
 const STEPS = 3;
 /** Between two steps, so that programs that only read leave time to the others. */

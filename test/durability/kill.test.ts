@@ -14,7 +14,7 @@ import { ciOnly, numberSetting } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { killLoop } from './kill-loop.ts';
 
-const rounds = numberSetting('KILL_ROUNDS', { short: 1, full: 4 });
+const rounds = numberSetting('KILL_ROUNDS', { short: 1, full: 2, nightly: 4 });
 const seed = numberSetting('KILL_SEED', 1);
 
 const timeoutMs = 120_000 + rounds * 30_000;

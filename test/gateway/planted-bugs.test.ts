@@ -10,13 +10,9 @@ t.test('the source still holds the text that each planted bug replaces', (t) => 
   t.end();
 });
 
-t.test(
-  'the named tests find the bugs that the simulator does not',
-  ciOnly,
-  async (t) => {
-    for (const [name, bug] of Object.entries(testedBugs)) {
-      const failures = failuresIn((await runPlanted(bug, `test/${bug.test}`)).out);
-      t.ok(failures.includes(bug.fails), name, { wanted: bug.fails, failures });
-    }
-  },
-);
+t.test('the named tests find the bugs that the simulator does not', ciOnly, async (t) => {
+  for (const [name, bug] of Object.entries(testedBugs)) {
+    const failures = failuresIn((await runPlanted(bug, `test/${bug.test}`)).out);
+    t.ok(failures.includes(bug.fails), name, { wanted: bug.fails, failures });
+  }
+});

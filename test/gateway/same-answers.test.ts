@@ -4,7 +4,7 @@ import { connectionCount, type Step, sessionOf } from '../interop/random-session
 import { numberSetting } from '../support/settings.ts';
 import { type Client, Harness, type HarnessOptions } from './harness.ts';
 
-const sessions = numberSetting('SAME_ANSWERS', { short: 3, full: 10 });
+const sessions = numberSetting('SAME_ANSWERS', { short: 3, full: 4, nightly: 10 });
 const seed = numberSetting('SAME_ANSWERS_SEED', 1);
 
 t.setTimeout(60_000 + sessions * 10_000);

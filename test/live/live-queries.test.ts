@@ -201,7 +201,11 @@ t.test('after random writes, each query has the result that a read gives', async
     () => (random(4) === 0 ? 'VACUUM' : 'BEGIN; DELETE FROM a; ROLLBACK'),
   ];
   const clients = await Promise.all(queries.map((sql) => live(t, 'random', sql)));
-  for (let round = numberSetting('LIVE_ROUNDS', { short: 8, full: 40 }); round > 0; round--) {
+  for (
+    let round = numberSetting('LIVE_ROUNDS', { short: 8, full: 16, nightly: 40 });
+    round > 0;
+    round--
+  ) {
     const statements = Array.from({ length: 1 + random(3) }, () =>
       writes[random(writes.length)]?.(),
     );

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import { inspectDataDirectory } from '../../src/operations/offline/inspection.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { errorLines } from '../support/daemon.ts';
-import { ciOnly } from '../support/settings.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { Data } from './data.ts';
 import { type Kind, type Member, MixedCluster } from './mixed-cluster.ts';
@@ -19,7 +19,7 @@ const layouts: readonly (readonly Kind[])[] = [
 ];
 
 // These tests start many processes, which takes long on a busy machine.
-t.setTimeout(600_000);
+t.setTimeout(layouts.length * 300_000);
 
 const FIRST_PORT = 21900;
 const PORTS_PER_LAYOUT = 10;
@@ -27,7 +27,7 @@ const PORTS_PER_LAYOUT = 10;
 const BURST = 100;
 
 for (const [i, layout] of layouts.entries()) {
-  const skip = cNodeMissing() ?? (i === 0 ? false : ciOnly.skip);
+  const skip = cNodeMissing() ?? (i < 2 ? false : nightlyOnly.skip);
   t.test(`${layout.join(', ')}`, { skip, timeout: 300_000 }, async (t) => {
     const cluster = await MixedCluster.create(t, {
       firstPort: FIRST_PORT + i * PORTS_PER_LAYOUT,

@@ -8,7 +8,7 @@ import { kinds } from './kinds.ts';
 import { RuleClients } from './rule-clients.ts';
 import { rules } from './rules.ts';
 
-const seconds = numberSetting('SERIALIZABILITY_SECONDS', { short: 8, full: 25 });
+const seconds = numberSetting('SERIALIZABILITY_SECONDS', { short: 8, full: 12, nightly: 25 });
 
 t.setTimeout(seconds * 1000 + 300_000);
 

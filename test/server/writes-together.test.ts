@@ -4,7 +4,7 @@ import { daemonFor } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 
 /** How long the clients write. */
-const seconds = numberSetting('WRITE_SECONDS', { short: 4, full: 15 });
+const seconds = numberSetting('WRITE_SECONDS', { short: 4, full: 6, nightly: 15 });
 
 t.setTimeout((seconds + 60) * 1000);
 

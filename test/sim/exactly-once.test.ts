@@ -5,7 +5,7 @@ import { numberSetting } from '../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
 /** How many clusters the test runs. */
-const seeds = numberSetting('SIM_ONCE_SEEDS', { short: 10, full: 40 });
+const seeds = numberSetting('SIM_ONCE_SEEDS', { short: 10, full: 15, nightly: 40 });
 
 t.setTimeout(300_000);
 

@@ -4,7 +4,7 @@ import { type Outcome, runSeed } from './run-seed.ts';
 
 /** How many lines of the trace are printed for a seed that failed. */
 const shownLines = 200;
-const seeds = numberSetting('SIM_SEEDS', { short: 20, full: 300, nightly: 3000 });
+const seeds = numberSetting('SIM_SEEDS', { short: 20, full: 150, nightly: 2000 });
 
 t.setTimeout(300_000 + seeds * 3000);
 

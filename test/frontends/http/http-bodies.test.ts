@@ -16,7 +16,7 @@ import { mutated } from '../../support/mutations.ts';
 import { numberSetting } from '../../support/settings.ts';
 
 const seed = numberSetting('SEED', 1);
-const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 30_000 });
+const rounds = numberSetting('FUZZ_ROUNDS', { short: 2000, full: 10_000, nightly: 30_000 });
 const memory = { take: () => {} };
 const parsed = (bytes) => inSlices(new JsonParser(bytes, () => {}).parse());
 

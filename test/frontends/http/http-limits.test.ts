@@ -197,7 +197,11 @@ t.test('no damaged request is answered as a bug of the server', async (t) => {
     random.int(0, 25) === 0 ? structuredClone(pick(strangers)) : value;
   const wrong = [];
   const statuses = new Set();
-  for (let left = numberSetting('FUZZ_ROUNDS', { short: 600, full: 6000 }); left > 0; left--) {
+  for (
+    let left = numberSetting('FUZZ_ROUNDS', { short: 600, full: 2000, nightly: 6000 });
+    left > 0;
+    left--
+  ) {
     const [path, sample] = pick(samples);
     const text = typeof sample === 'string' ? sample : JSON.stringify(sample, replacer);
     const body = random.int(0, 1) === 0 ? text : mutated(random, text);
