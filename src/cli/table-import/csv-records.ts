@@ -50,6 +50,7 @@ export class CsvParser {
   #text = '';
   #at = 0;
   #isWhole = false;
+  #nextDelimiter = -1;
 
   constructor(dialect: CsvDialect, line: number) {
     this.#dialect = dialect;
@@ -66,6 +67,7 @@ export class CsvParser {
     const { newline, quote } = this.#dialect;
     const text = this.#text.slice(this.#at) + more;
     [this.#text, this.#at, this.#isWhole] = [text, 0, isLast];
+    this.#nextDelimiter = -1;
     const records: CsvRecord[] = [];
     let nextQuote = quote === undefined ? -1 : text.indexOf(quote);
     for (;;) {
@@ -101,8 +103,21 @@ export class CsvParser {
 
   #plain(end: number, problem: string | undefined): CsvRecord {
     const { delimiter, isSpaced } = this.#dialect;
-    let cells = this.#lastCell(this.#at, end).split(delimiter);
-    if (isSpaced) cells = cells.map((cell, i) => (i > 0 && cell[0] === ' ' ? cell.slice(1) : cell));
+    const text = this.#text;
+    const cells: string[] = [];
+    let at = this.#at;
+    // This loop is faster than `split`. Remembering the next delimiter keeps it linear.
+    for (;;) {
+      if (this.#nextDelimiter < at) {
+        const found = text.indexOf(delimiter, at);
+        this.#nextDelimiter = found < 0 ? text.length : found;
+      }
+      if (this.#nextDelimiter >= end) break;
+      cells.push(text.slice(at, this.#nextDelimiter));
+      at = this.#nextDelimiter + delimiter.length;
+      if (isSpaced && text[at] === ' ') at++;
+    }
+    cells.push(this.#lastCell(at, end));
     this.#at = end + 1;
     const line = this.line++;
     return { cells, line, lastLine: line, quoted: noneQuoted, problem };
