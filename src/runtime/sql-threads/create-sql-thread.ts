@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import type { Logger } from '../../base/logger.ts';
 import { system } from '../../native/system.ts';
-import type { FromSqlThread, Job } from '../../sql/thread/messages.ts';
+import type { Job } from '../../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../../sql/thread/thread-pool.ts';
 import { endUse, newUse } from '../../vfs/files/temporary-space.ts';
-import type { SqlThreadData } from './sql-worker.ts';
+import type { SqlThreadData, SqlWorkerMessage } from './sql-worker.ts';
 import { statementPriority } from './statement-priority.ts';
 
 /** The compiled file runs the compiled thread, the source runs the source. */
@@ -39,12 +39,10 @@ export function sqlThreadCreator(
     for (const thread of system.threads()) {
       if (!others.has(thread)) system.setThreadPriority(statementPriority, thread);
     }
-    worker.once('message', () => {
-      worker.on('message', (message: FromSqlThread | number) => {
-        if (typeof message === 'number') events.cannotRead(message);
-        else events.heard(message);
-      });
-      events.ready();
+    worker.on('message', (message: SqlWorkerMessage) => {
+      if (message.type === 'ready') events.ready();
+      else if (message.type === 'cannotRead') events.cannotRead(message.slot);
+      else events.heard(message);
     });
     worker.on('error', (error) => logger.error({ err: error }, 'an SQL thread has failed'));
     worker.on('exit', () => {

@@ -26,6 +26,12 @@ export interface SqlThreadData {
   readonly slice: Int32Array;
 }
 
+/** What an SQL thread posts: see `SqlThreadEvents`. */
+export type SqlWorkerMessage =
+  | FromSqlThread
+  | { readonly type: 'ready' }
+  | { readonly type: 'cannotRead'; readonly slot: number };
+
 /** Pages that a statement keeps in its cache: 8 MiB. */
 const cachePages = 2048;
 
@@ -33,6 +39,7 @@ const cachePages = 2048;
 function run(port: MessagePort, data: SqlThreadData): void {
   const { directory, engine, limits, pageLimits } = data;
   system.setThreadPriority(statementPriority);
+  const post = (message: SqlWorkerMessage): void => port.postMessage(message);
   const slice = new SliceGate(data.slice);
   const all = { ...limits, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
@@ -41,11 +48,10 @@ function run(port: MessagePort, data: SqlThreadData): void {
     pages: new SharedPages({
       ...logReading,
       read: (...where) => slice.rest(() => logReading.read(...where)),
-      // A number is the slot of a page that this thread cannot read.
-      ask: (slot) => port.postMessage(slot),
+      ask: (slot) => post({ type: 'cannotRead', slot }),
     }),
     spillFile: (descriptor) => new NodeScratchFile(directory, descriptor),
-    post: (message: FromSqlThread) => port.postMessage(message),
+    post,
     onProgress: () => slice.await(),
   });
   port.on('message', (message: ToSqlThread) => {
@@ -56,8 +62,7 @@ function run(port: MessagePort, data: SqlThreadData): void {
     });
   });
   collectWhenIdle();
-  // The first message says that the thread is ready.
-  port.postMessage(undefined);
+  post({ type: 'ready' });
 }
 
 assert(parentPort !== null, 'this file runs as a thread');
