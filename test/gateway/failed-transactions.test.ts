@@ -211,6 +211,31 @@ for (const moving of ['none', 'all']) {
   });
 }
 
+t.test('a COMMIT that an operator interrupts ends its transaction', async (t) => {
+  const { a, b, harness } = await open();
+  await a.exec(`BEGIN; ${debit}`);
+  harness.consensus.become({ transferring: true });
+  a.send(request.execSql('COMMIT'));
+  harness.gateway.interrupt(1);
+  harness.consensus.become({ transferring: false });
+  t.equal(show(await a.next()), 'failure 9 interrupted');
+  t.match(await a.exec(credit), ok);
+  t.equal(await b.query(balances), '100 110', 'a driver that sends no ROLLBACK is in autocommit');
+});
+
+t.test(
+  'a transaction that begins in the text that ends another one proves leadership again',
+  async (t) => {
+    const { a, harness } = await open();
+    await a.exec(`BEGIN; ${debit}`);
+    await a.exec('COMMIT; BEGIN');
+    harness.consensus.lease = false;
+    a.send(request.querySql(balances));
+    harness.consensus.loseLeadership();
+    t.equal(await a.rows(), 'failure 10250 not leader');
+  },
+);
+
 t.test('a long comment before BEGIN does not cost the transaction', async (t) => {
   const { a } = await open();
   const comment = `/* ${'='.repeat(100_000)} */`;

@@ -23,11 +23,7 @@ export function doomedOf(random: Random, client: number): Doomed {
   const write = plain("INSERT INTO journal (what) VALUES ('must not be stored')");
   const read = query('SELECT count(*) AS n FROM journal');
   const [commit, rollback] = [plain('COMMIT'), plain('ROLLBACK')];
-  const retries = [
-    commit,
-    pick(random, [commit, plain('END'), plain('RELEASE outer_one')]),
-    commit,
-  ];
+  const retries = [commit, commit, plain(pick(random, ['END', 'RELEASE outer_one']))];
   const ignored = [write, write, read, plain('DELETE FROM misspelt'), plain('SAVEPOINT late')];
   const [failing, ending] = pick<[Statement[], Statement[] | undefined]>(random, [
     [[commit], []],

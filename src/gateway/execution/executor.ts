@@ -26,7 +26,7 @@ import { PageFaults } from './page-faults.ts';
 import type { PausedRead } from './streamed-reads.ts';
 import { StreamedReads } from './streamed-reads.ts';
 import { inspectOnThread, readOnThread } from './thread-call.ts';
-import type { Control, TransactionThread } from './transaction.ts';
+import type { Control } from './transaction.ts';
 
 /** `run`: the statement runs in this request. `describe`: the client is told about it. */
 export type Purpose = 'run' | 'describe';
@@ -76,13 +76,14 @@ export class Executor {
     parameters: Parameters,
     begun: BegunRead | undefined,
   ): Steps<Answer | undefined> {
-    const { state } = this.#context.transaction;
-    if (state.kind === 'onThread') {
+    const { transaction } = this.#context;
+    const thread = transaction.thread();
+    if (thread !== undefined) {
       const sql = sqlOf();
-      const steps = state.thread.query({ sql, ...parameters });
+      const steps = thread.query({ sql, ...parameters });
       return yield* this.#statement(transactionControlOf(sql), steps);
     }
-    if (text === undefined || state.kind !== 'none') return undefined;
+    if (text === undefined || transaction.state.kind !== 'none') return undefined;
     return yield* this.#place({ text, parameters }, begun);
   }
 
@@ -102,7 +103,7 @@ export class Executor {
     cursor: ParameterCursor,
     dispose: (statement: Statement, isWholeText: boolean) => void,
   ): Steps<number> {
-    const thread = this.#thread();
+    const thread = this.#context.transaction.thread();
     if (thread !== undefined) {
       const steps = thread.execute({ sql: sql.subarray(offset), ...cursor.rest });
       const taken = yield* this.#statement(transactionControlOf(sql, offset), steps);
@@ -122,7 +123,7 @@ export class Executor {
   /** Whether the first statement from `offset` on is compiled on an SQL thread: it is long, or its transaction is there. */
   compilesElsewhere(sql: Uint8Array, offset: number): boolean {
     const { limits, sqlThreads } = this.#context;
-    if (this.#thread() !== undefined) return true;
+    if (this.#context.transaction.thread() !== undefined) return true;
     if (sqlThreads === undefined || !isLongerThan(sql, offset, limits.maxTextBytesHere))
       return false;
     // Only comments can make a BEGIN long, and it has to run on the session's own connection.
@@ -152,11 +153,6 @@ export class Executor {
     return this.#statement(undefined, this.#replaceContent(make));
   }
 
-  #thread(): TransactionThread | undefined {
-    const { state } = this.#context.transaction;
-    return state.kind === 'onThread' ? state.thread : undefined;
-  }
-
   /** Does the work of one statement, and reports its end to the transaction. */
   *#statement<Result>(control: Control, steps: Steps<Result>): Steps<Result> {
     const { running, transaction } = this.#context;
@@ -178,7 +174,7 @@ export class Executor {
     if (plan === 'begin') return yield* this.#beginConcurrent(call);
     if (plan === 'commit') return yield* this.#commitConcurrent(call);
     if (plan === 'lock') yield* this.#takeLock(call.statement.sql);
-    const thread = this.#thread();
+    const thread = this.#context.transaction.thread();
     if (thread === undefined) return (yield* this.#place(call, undefined)) ?? withoutRows;
     if (call.wantsRows) return yield* thread.query(textOf(call));
     yield* thread.execute(textOf(call));
@@ -290,7 +286,7 @@ export class Executor {
       }
       yield* this.#takeLock(sql);
     }
-    const thread = this.#thread();
+    const thread = transaction.thread();
     if (thread !== undefined) return yield* thread.inspect(text);
     if (!transaction.isOpen) return (yield* inspectOnThread(context, text)).done;
     return yield* new MovedTransaction(context).start(sql, connection.version);
@@ -306,7 +302,6 @@ export class Executor {
     return (yield* this.#place(begin, undefined)) ?? withoutRows;
   }
 
-  /** Drivers do not roll back after a failed COMMIT, so a failure ends the transaction. */
   *#commitConcurrent(call: OwnCall): Steps<Answer> {
     const { connection, transaction } = this.#context;
     const wasViolated = connection.violatesForeignKeys;
@@ -315,11 +310,10 @@ export class Executor {
       yield* this.#takeLock(call.statement.sql);
       return yield* this.#run(call, { action: 'commit' });
     } catch (error) {
-      if (!sessionSurvives(this.#context, error)) throw error;
-      if (!isFailedConstraint(error)) transaction.abort(error);
-      // As in SQLite, the client may still fix a violation that is its own.
-      else if (!wasViolated) throw this.#concurrent.conflict(table);
-      throw error;
+      // A foreign key that held on the snapshot is violated because of another transaction.
+      const isConflict =
+        sessionSurvives(this.#context, error) && isFailedConstraint(error) && !wasViolated;
+      throw isConflict ? this.#concurrent.conflict(table) : error;
     }
   }
 

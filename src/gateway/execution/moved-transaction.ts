@@ -37,6 +37,10 @@ export class MovedTransaction implements TransactionThread {
     this.#context = context;
   }
 
+  get hasSnapshot(): boolean {
+    return this.#version !== undefined;
+  }
+
   get isOpen(): boolean {
     const running = this.#call?.running;
     return running?.open === true && !running.unfinished;

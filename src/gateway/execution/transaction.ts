@@ -9,7 +9,7 @@ import {
 } from '../../base/savepoints.ts';
 import type { TransactionControl } from '../../base/sql-kinds.ts';
 import type { Connection, Statement } from '../../sql/engine.ts';
-import { isSqliteRollback } from '../../sql/sqlite-failures.ts';
+import { isDeterministic, isSqliteRollback } from '../../sql/sqlite-failures.ts';
 import type { BoundText, Done, Taken } from '../../sql/thread/messages.ts';
 import type { Steps } from '../waiting/task.ts';
 import { lockedSnapshot, type WriteAccess } from '../writes/write-access.ts';
@@ -65,6 +65,8 @@ export type Validation = 'replay' | 'replayOnThread' | 'none';
 export interface TransactionThread {
   /** The thread still has the transaction, and is ready for its next statement. */
   readonly isOpen: boolean;
+  /** The transaction has chosen the version that it reads. */
+  readonly hasSnapshot: boolean;
   /** The transaction has written to the database. */
   readonly isWriting: boolean;
   /** Runs the first statement of a text, and sends or returns its rows. */
@@ -116,12 +118,25 @@ export class Transaction {
     return this.isOpen || this.#state.kind === 'aborted';
   }
 
+  /** The open transaction has chosen the version that all its statements read. */
+  get hasSnapshot(): boolean {
+    const state = this.#state;
+    if (state.kind === 'onThread') return state.thread.hasSnapshot;
+    return this.isOpen && this.#connection.version !== undefined;
+  }
+
   /**
    * The previous transaction could not be replayed. To let its retry succeed, this one moves to a
    * thread before its first write, when there is nothing to replay yet.
    */
   get movesEarly(): boolean {
     return this.#movesEarly;
+  }
+
+  /** The thread that runs the next statement. Returns undefined if the transaction is not on one. */
+  thread(): TransactionThread | undefined {
+    if (this.#state.kind === 'onThread') this.#noticeLoss();
+    return this.#state.kind === 'onThread' ? this.#state.thread : undefined;
   }
 
   /**
@@ -140,8 +155,7 @@ export class Transaction {
    * @throws DqliteError the reason why the transaction was aborted, or why its COMMIT failed
    */
   admit(control: Control): boolean {
-    // SQL that the server runs for itself can make SQLite roll back, when it runs out of memory.
-    if (this.isOpen && !this.#survives()) this.abort(DqliteError.of('transactionAborted'));
+    this.#noticeLoss();
     const state = this.#state;
     if (state.kind !== 'aborted' && state.kind !== 'commitFailed') return true;
     if (control?.action === 'rollback') {
@@ -190,10 +204,10 @@ export class Transaction {
       if (isOver) this.#end(none);
       else this.abort(error);
     }
-    const state = this.#state;
     // Some drivers send no ROLLBACK after a failed COMMIT, so the COMMIT ends the transaction.
-    if (state.kind === 'aborted' && commits(state.savepoints, control)) {
-      this.#state = { kind: 'commitFailed', error };
+    const mayContinue = this.isOpen && isMistake(error);
+    if (!mayContinue && this.needsEnd && commits(savepointsOf(this.#state), control)) {
+      this.#end({ kind: 'commitFailed', error });
     }
     this.#settle();
   }
@@ -242,9 +256,8 @@ export class Transaction {
 
   /** Rolls back the open transaction. Statements fail until the client ends it or begins another. */
   abort(cause: DqliteError): void {
-    const state = this.#state;
-    if (state.kind === 'none' || state.kind === 'commitFailed') return;
-    const savepoints = state.kind === 'concurrent' ? begun : state.savepoints;
+    if (!this.needsEnd) return;
+    const savepoints = savepointsOf(this.#state);
     const error = errorAfter(cause);
     // After a conflict, moving early would only make the retry take the lock.
     if (error.code === 'sqlite') this.#movesEarly = false;
@@ -282,6 +295,11 @@ export class Transaction {
     connection.endConcurrent();
   }
 
+  /** Between statements a thread can die, and the server's own SQL can run out of memory, which makes SQLite roll back. */
+  #noticeLoss(): void {
+    if (this.isOpen && !this.#survives()) this.abort(DqliteError.of('transactionAborted'));
+  }
+
   /** Whether SQLite, on whichever thread, still has the transaction that the state calls open. */
   #survives(): boolean {
     const state = this.#state;
@@ -301,6 +319,17 @@ export class Transaction {
     if (needsLock) this.#writeAccess.keep();
     else this.#writeAccess.release();
   }
+}
+
+function savepointsOf(state: TransactionState): Savepoints {
+  return 'savepoints' in state ? state.savepoints : begun;
+}
+
+/** As in SQLite, a client can correct these and commit again: a malformed COMMIT, or a deferred foreign key. */
+function isMistake(error: DqliteError): boolean {
+  return (
+    isDeterministic(error) || error.code === 'statementTail' || error.code === 'wrongParameters'
+  );
 }
 
 /** The error for the statements that follow in an aborted transaction. */

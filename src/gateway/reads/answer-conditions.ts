@@ -26,20 +26,17 @@ export class AnswerConditions {
   #hasWritten = false;
   /** The newest version that earlier answers have shown: see `tryOwe`. */
   #owed = 0;
-  /** The open transaction has read: all its statements see the same version. */
-  #hasRead = false;
 
   constructor(deps: AnswerConditionsDependencies) {
     this.#deps = deps;
   }
 
   /** Resets the state of a request. A transaction reads one version, so leadership is checked once for it. */
-  reset(inTransaction: boolean): void {
-    this.#hasRead = inTransaction && (this.#hasRead || this.#version > 0);
+  reset(hasSnapshot: boolean): void {
     this.#version = 0;
     this.#hasWritten = false;
     this.#awaitedCommit = false;
-    if (!this.#hasRead) this.#proven = false;
+    if (!hasSnapshot) this.#proven = false;
   }
 
   /** The answer shows something of this version. */

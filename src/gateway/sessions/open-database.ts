@@ -163,7 +163,7 @@ export class OpenDatabase {
 
   /** A new request begins. */
   startRequest(): void {
-    this.conditions.reset(this.transaction.isOpen);
+    this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
     this.tally.rowsSent = 0;
     this.tally.writes = false;
