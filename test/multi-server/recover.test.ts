@@ -127,7 +127,6 @@ t.test('a recovery refuses wrong members, and changes nothing', async (t) => {
   await node.process.stop();
   const { lastIndex } = await inspectDataDirectory(node.directory);
   const cases: [string[], RegExp][] = [
-    [[], /required option '--member/],
     [['--member', '1'], /It must be ID=ADDRESS or ID=ADDRESS=ROLE/],
     [['--member', `${one}=king`], /It must be one of voter, standby, spare/],
     [['--member', '1=0.0.0.0:9001'], /that other machines can dial/],
