@@ -86,6 +86,17 @@ const longFiles = [
   'cluster/peers/peer-outlet',
   'storage/arriving',
   'sql/engines',
+  'gateway/validation',
+  'gateway/access',
+  'sql/alter-column',
+  'sql/functions/meter',
+  'changes/random',
+  'embedded/start-server',
+  'client/certificate-rotation',
+  'frontends/http/http-with-tls',
+  'frontends/http/stalled-downloads',
+  'sessions/failed-transactions',
+  'sessions/http-sessions',
 ];
 
 /** Files of the long folders that always run, so that a person's run has some tests of each kind. */
@@ -119,14 +130,11 @@ const nightlyFiles = [
   'interop/migrations',
 ];
 
-/** Files that `.ci/run` runs, and that `.ci/nightly` runs again with more seeds or more programs. */
-const filesExtendedNightly = [
-  'sim/sim',
-  'judge/judge',
-  'archive/stores',
-  'archive/takeover',
-  'interop/http-clients',
-];
+/**
+ * Files that use a real S3 server only in `.ci/nightly`, and so run there again. The runner itself finds
+ * the files that use `nightlyOnly` or a `nightly` amount.
+ */
+const filesExtendedNightly = ['archive/stores', 'archive/takeover'];
 
 /**
  * Folders whose short files run one after another in a single process, so that modules are loaded and
@@ -186,9 +194,9 @@ function isIn(table: readonly string[], file: string): boolean {
   return table.some((entry) => names(entry, file));
 }
 
-/** Tasks with a lower rank begin earlier. `name` is a file, a shared folder or the name of a check. */
+/** Tasks with a lower rank begin earlier. `name` is a file or a shared folder. */
 export function rank(name: string): number {
-  const order = [...longFiles, ...sharedFolders.map((folder) => `test/${folder}`), 'types'];
+  const order = [...longFiles, ...sharedFolders.map((folder) => `test/${folder}`)];
   const index = order.findIndex((entry) => entry === name || names(entry, name));
   return index < 0 ? order.length : index;
 }
@@ -203,7 +211,7 @@ export function isNightlyOnly(file: string): boolean {
   return isIn(nightlyFiles, file);
 }
 
-/** Whether `.ci/nightly` runs the file. */
+/** Whether a table assigns the file to `.ci/nightly`. */
 export function runsNightly(file: string): boolean {
   return isNightlyOnly(file) || isIn(filesExtendedNightly, file);
 }
