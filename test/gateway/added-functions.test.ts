@@ -65,6 +65,10 @@ for (const moving of ['none', 'all']) {
       "SELECT sha256('é'), sha256(NULL)": `${createHash('sha256').update('é').digest('hex')}|null`,
       "SELECT round(stddev(value), 6) FROM json_each('[2, 4, 4, null, 4, 5, 5, 7, 9]')": '2.13809',
       'SELECT stddev(1) WHERE 0': '0',
+      "SELECT stddev(value) OVER (ROWS 2 PRECEDING) FROM json_each('[25e30, 9e999, 5, 7, 9, 11]')":
+        '0 null null null 2 2',
+      "SELECT stddev(value) FROM json_each('[1e308, 0, -1e308]')": '1e+308',
+      "SELECT stddev(value) FROM json_each('[5e-324, 0, -5e-324]')": '5e-324',
       "SELECT round(stddev(value) OVER (ROWS 1 PRECEDING), 6) FROM json_each('[1, 3, 9]')":
         '0 1.414214 4.242641',
       [`SELECT '${'a'.repeat(90)}b' REGEXP '^(a+)+$', NULL REGEXP 'a'`]: '0|null',

@@ -5,7 +5,8 @@
   (func (export "scalar") (import "js" "scalar") (param i32 i32 i32))
   (func (export "addRow") (import "js" "addRow") (param i32 i32 i32))
   (func (export "removeRow") (import "js" "removeRow") (param i32 i32 i32))
-  (func (export "aggregate") (import "js" "aggregate") (param i32))
+  (func (export "windowValue") (import "js" "windowValue") (param i32))
+  (func (export "finalValue") (import "js" "finalValue") (param i32))
 
   ;; sqlite3_module: https://www.sqlite.org/vtab.html
   (func (export "xConnect") (import "js" "xConnect") (param i32 i32 i32 i32 i32 i32) (result i32))

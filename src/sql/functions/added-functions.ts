@@ -47,7 +47,7 @@ export class AddedFunctions {
         WebAssembly.ExportValue
       >,
     );
-    const { addRow, aggregate, removeRow, scalar } = pointers;
+    const { addRow, finalValue, removeRow, scalar, windowValue } = pointers;
     const module = tables.createModule(pointers);
     const flags = flag.utf8 | flag.innocuous;
     const stddev = build.memory.permanentCString('stddev');
@@ -71,8 +71,8 @@ export class AddedFunctions {
           flags,
           0,
           addRow,
-          aggregate,
-          aggregate,
+          finalValue,
+          windowValue,
           removeRow,
           0,
         ),
@@ -100,8 +100,10 @@ function functionCallbacks(calls: Calls, scalars: readonly ScalarFunction[]) {
       calls.run(context, count, values, (call) => deviation.change(context, call, 1)),
     removeRow: (context: number, count: number, values: number) =>
       calls.run(context, count, values, (call) => deviation.change(context, call, -1)),
+    windowValue: (context: number) =>
+      void calls.api.sqlite3_result_double(context, deviation.value(context, false)),
     // SQLite also calls this to clean up after a statement, when an error would be out of place.
-    aggregate: (context: number) =>
-      void calls.api.sqlite3_result_double(context, deviation.value(context)),
+    finalValue: (context: number) =>
+      void calls.api.sqlite3_result_double(context, deviation.value(context, true)),
   };
 }

@@ -1,12 +1,11 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { Call, Calls } from './call.ts';
 
-/** Three floats in memory that SQLite keeps for each group: the count, the mean, and the sum of squared deviations. */
-const stateLayout = { countAt: 0, meanAt: 8, squaresAt: 16, bytes: 24 } as const;
-
-/** The aggregate and window function `stddev(x)`: the standard deviation of a sample, by Welford's method. */
+/** The aggregate and window function `stddev(x)`: the standard deviation of a sample. */
 export class StandardDeviation {
   readonly #calls: Calls;
+  /** By the address that SQLite allocates for each group. */
+  readonly #groups = new Map<number, ExactSums>();
 
   constructor(calls: Calls) {
     this.#calls = calls;
@@ -15,34 +14,77 @@ export class StandardDeviation {
   /** A row enters the group (1), or leaves the window (-1). Such a call has no result. */
   change(context: number, call: Call, direction: 1 | -1): null {
     if (call.isNull(0)) return null;
-    const { api, core } = this.#calls;
+    const { api } = this.#calls;
     const value = call.float(0);
-    const state = api.sqlite3_aggregate_context(context, stateLayout.bytes) >>> 0;
-    if (state === 0) {
+    const group = api.sqlite3_aggregate_context(context, 1);
+    if (group === 0) {
       api.sqlite3_result_error_code(context, resultCode.noMemory);
       return null;
     }
-    const { view } = core.build.memory;
-    const count = view.getFloat64(state + stateLayout.countAt, true) + direction;
-    const before = view.getFloat64(state + stateLayout.meanAt, true);
-    const mean = count === 0 ? 0 : before + (direction * (value - before)) / count;
-    const squares =
-      view.getFloat64(state + stateLayout.squaresAt, true) +
-      direction * (value - before) * (value - mean);
-    view.setFloat64(state + stateLayout.countAt, count, true);
-    view.setFloat64(state + stateLayout.meanAt, mean, true);
-    view.setFloat64(state + stateLayout.squaresAt, count <= 1 ? 0 : Math.max(0, squares), true);
+    const sums = this.#groups.get(group) ?? new ExactSums();
+    this.#groups.set(group, sums);
+    sums.change(value, direction);
     return null;
   }
 
-  /** 0 for fewer than two values, as on libSQL's server. */
-  value(context: number): number {
-    const { api, core } = this.#calls;
-    const state = api.sqlite3_aggregate_context(context, 0) >>> 0;
-    const { view } = core.build.memory;
-    const count = state === 0 ? 0 : view.getFloat64(state + stateLayout.countAt, true);
-    return count < 2
-      ? 0
-      : Math.sqrt(view.getFloat64(state + stateLayout.squaresAt, true) / (count - 1));
+  /** @param isFinal SQLite frees the group after this call */
+  value(context: number, isFinal: boolean): number {
+    const group = this.#calls.api.sqlite3_aggregate_context(context, 0);
+    const sums = this.#groups.get(group);
+    if (isFinal) this.#groups.delete(group);
+    return sums?.deviation ?? 0;
   }
+}
+
+const bits = new DataView(new ArrayBuffer(8));
+
+/** Enough leading bits of an integer that converting them to a float loses nothing more. */
+const keptBits = 120;
+
+/**
+ * The sum of some floats and of their squares, without rounding. With floating-point sums, a large
+ * value that has left a window would leave an error behind that swamps the small ones.
+ */
+class ExactSums {
+  #count = 0;
+  #infinities = 0;
+  /** `#sum` counts in units of 2 ** `#exponent`, and `#squares` in the square of that. */
+  #exponent = 1023;
+  #sum = 0n;
+  #squares = 0n;
+
+  change(value: number, direction: 1 | -1): void {
+    this.#count += direction;
+    if (!Number.isFinite(value)) this.#infinities += direction;
+    if (!Number.isFinite(value) || value === 0) return;
+    const { mantissa, exponent } = partsOf(value);
+    if (exponent < this.#exponent) {
+      const shift = BigInt(this.#exponent - exponent);
+      this.#sum <<= shift;
+      this.#squares <<= 2n * shift;
+      this.#exponent = exponent;
+    }
+    const units = mantissa << BigInt(exponent - this.#exponent);
+    const signed = direction === 1 ? units : -units;
+    this.#sum += signed;
+    this.#squares += signed * units;
+  }
+
+  /** 0 for fewer than two values, as on libSQL's server. NaN, which is NULL in SQL, with an infinity. */
+  get deviation(): number {
+    const count = this.#count;
+    if (count < 2) return 0;
+    if (this.#infinities > 0) return Number.NaN;
+    const spread = BigInt(count) * this.#squares - this.#sum * this.#sum;
+    const halfShift = Math.max(0, (4 * spread.toString(16).length - keptBits) / 2);
+    const variance = Number(spread >> BigInt(2 * halfShift)) / (count * (count - 1));
+    return Math.sqrt(variance) * 2 ** (halfShift + this.#exponent);
+  }
+}
+
+/** A finite float is exactly `mantissa * 2 ** exponent`. */
+function partsOf(value: number): { mantissa: bigint; exponent: number } {
+  bits.setFloat64(0, value);
+  const exponent = Math.max(1, (bits.getUint16(0) >> 4) & 0x7ff) - 1075;
+  return { mantissa: BigInt(value / 2 ** exponent), exponent };
 }
