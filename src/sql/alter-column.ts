@@ -4,6 +4,7 @@ import { checkForeignKeys } from './alter-column-foreign-keys.ts';
 import { rewriteRows } from './alter-column-rows.ts';
 import { type ColumnChange, placeOfColumn } from './alter-column-syntax.ts';
 import type { CoreConnection } from './engines/core.ts';
+import { resizeVectorIndexes } from './functions/vector-index.ts';
 import { atomically, quotedName, runOwn, sqlError } from './own-sql.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
@@ -31,7 +32,10 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
     atomically(connection, () => {
       const { table, create } = tableOf(connection, change);
       const changed = changedSchema(connection, table, create, change);
-      rewriteRows(connection, table, () => replaceSchema(connection, table, changed, change));
+      rewriteRows(connection, table, () => {
+        replaceSchema(connection, table, changed, change);
+        resizeVectorIndexes(connection, table, change.column);
+      });
       if (hasForeignKeys) checkForeignKeys(connection, table, change.column);
     });
   } catch (error) {

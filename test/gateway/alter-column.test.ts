@@ -91,3 +91,15 @@ for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
     },
   );
 }
+
+t.test('a vector index follows the dimensions of its column', async (t) => {
+  const client = await new Harness().open();
+  await client.exec(`CREATE TABLE e (v F32_BLOB(3)); CREATE INDEX near ON e (libsql_vector_idx(v));
+    INSERT INTO e VALUES (vector('[1, 2, 3]'))`);
+  const alter = 'ALTER TABLE e ALTER COLUMN v TO v F32_BLOB(4)';
+  t.match(await client.exec(alter), /^failure .*dimensions/);
+  t.match(await client.exec(`DELETE FROM e; ${alter}`), /^result/);
+  t.match(await client.exec("INSERT INTO e VALUES (vector('[1, 2, 3]'))"), /^failure .*dimensions/);
+  t.match(await client.exec("INSERT INTO e VALUES (vector('[1, 2, 3, 4]'))"), /^result/);
+  t.equal(await client.query("SELECT id FROM vector_top_k('near', '[1, 1, 1, 1]', 1)"), '1');
+});

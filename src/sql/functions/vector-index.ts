@@ -1,6 +1,6 @@
 import { SqlLexer } from '../../base/sql-lexer.ts';
 import type { CoreConnection } from '../engines/core.ts';
-import { atomically, runOwn, sqlError } from '../own-sql.ts';
+import { atomically, quotedName, runOwn, sqlError } from '../own-sql.ts';
 
 /*
  * CREATE INDEX name ON table (libsql_vector_idx(column, 'option=value', …)) makes a graph in libSQL. Here it is an ordinary index on
@@ -72,6 +72,26 @@ export function createVectorIndex(connection: CoreConnection, sql: string): void
     const option = dimensions === undefined ? '' : `, 'dimensions=${dimensions}'`;
     runOwn(connection, `${sql.slice(0, argumentsEnd)}${option}${sql.slice(argumentsEnd)}`);
   });
+}
+
+/** Makes the vector indexes on a column again, if its type now names other dimensions. @throws DqliteError */
+export function resizeVectorIndexes(
+  connection: CoreConnection,
+  table: string,
+  column: string,
+): void {
+  const query =
+    "SELECT name, sql FROM main.sqlite_master WHERE type = 'index' AND tbl_name = ? AND sql LIKE '%libsql_vector_idx%'";
+  for (const [name, create] of runOwn(connection, query, table)) {
+    const sql = String(create);
+    const index = vectorIndexOf(sql);
+    if (index?.column.toLowerCase() !== column.toLowerCase()) continue;
+    const dimensions = declaredDimensions(connection, index);
+    if (dimensions === undefined || Number(dimensions) === index.dimensions) continue;
+    const start = sql.slice(0, index.argumentsEnd).replace(/,\s*'dimensions=[^']*'/gi, '');
+    runOwn(connection, `DROP INDEX main.${quotedName(String(name))}`);
+    runOwn(connection, `${start}, 'dimensions=${dimensions}'${sql.slice(index.argumentsEnd)}`);
+  }
 }
 
 function declaredDimensions(
