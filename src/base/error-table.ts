@@ -318,8 +318,9 @@ const ownErrors = {
     message: 'rolled back on the way to an SQL thread, run it again',
     doc: 'The [repetition](compatibility.md#statements-that-run-again) has failed or given other results; the text says why. Nothing of the transaction is stored, and statements get this error until the client ends it. The next transaction of this connection begins on a thread.',
   },
+  // Not 516: some drivers take that for the end of the transaction, and would skip the COMMIT or ROLLBACK.
   transactionAborted: {
-    wire: 516,
+    wire: 1,
     message: 'the transaction was rolled back after an error, end it with ROLLBACK',
     doc: 'An earlier statement ran into a limit or was interrupted, and took its transaction with it; the text repeats that error. The statement was not executed.',
   },
@@ -427,6 +428,9 @@ const ownErrors = {
  * the client unchanged.
  */
 export const errorTable = { ...errorsOfC, ...ownErrors };
+
+/** SQLITE_ABORT_ROLLBACK: the server has rolled back a transaction by its own decision. */
+export const abortCode = errorTable.transactionKilled.wire;
 
 /** SQLITE_BUSY_SNAPSHOT: a transaction has conflicted with another one, and has to run again. */
 export const conflictCode = 517;

@@ -58,6 +58,8 @@ export class ClientSession {
   #state = newState;
   /** The transaction or the temporary tables are gone. Every later statement fails, because it could rely on them. */
   #lost: TransactionLost | undefined;
+  /** The client has not ended the transaction that is gone. */
+  #needsEnd = false;
   /** An error that SQLite would never give, so no client expects it. The rest of the client's request fails with it. */
   #halted: Error | undefined;
   /** The last statement was a COMMIT that failed and ended its transaction. */
@@ -89,8 +91,9 @@ export class ClientSession {
     return this.#opening;
   }
 
+  /** The client has a transaction to end, although it may be gone already. */
   get inTransaction(): boolean {
-    return this.#session?.inTransaction === true;
+    return this.#needsEnd || this.#session?.inTransaction === true;
   }
 
   /** The state with which another session can take the place of this one. Undefined: none can, because of a transaction or temporary tables. */
@@ -102,9 +105,12 @@ export class ClientSession {
     return failedCommit === undefined ? this.#state : { ...this.#state, failedCommit };
   }
 
-  /** The session cannot be used any more. */
+  /**
+   * The session cannot be used any more. That waits until the client has ended its transaction:
+   * a client whose stream is closed would send the remaining statements on a new one.
+   */
   get lost(): boolean {
-    return this.#lost !== undefined;
+    return this.#lost !== undefined && !this.#needsEnd;
   }
 
   /** A request of the client begins. @param accepted how new the data must be that a follower answers it with */
@@ -120,14 +126,15 @@ export class ClientSession {
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
     this.#checkLength(given);
     if (this.#failedCommit !== undefined) await this.#leaveFailedCommit(this.#failedCommit, given);
-    if (this.lost && firstKeyword(given) === 'BEGIN') this.forgetLostTransaction();
+    if (this.#needsEnd && firstKeyword(given) === 'BEGIN') this.#endLostTransaction();
     const { inTransaction } = this;
     const isReadOnly = beginsReadOnly(given);
     const isExclusive = this.#beginsExclusive && firstKeyword(given) === 'BEGIN';
     this.#beginsExclusive = false;
     const sql = isReadOnly ? 'BEGIN' : isExclusive ? 'BEGIN EXCLUSIVE' : given;
     if (!inTransaction) this.#onlyReads = isReadOnly;
-    else if (this.#onlyReads && !onlyReads(sql)) await this.#refuseWrite(sql);
+    else if (this.#onlyReads && !onlyReads(sql) && !transactionControlOf(sql))
+      await this.#refuseWrite(sql);
     const commits = mayCommit(sql, inTransaction);
     const ask = (session: WireSession) => session.run(sql, parameters, reader);
     try {
@@ -139,11 +146,13 @@ export class ClientSession {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
       if (isConflict(error)) this.conflicts++;
       const action = transactionControlOf(sql)?.action;
-      const isGone = (inTransaction || this.lost) && !this.inTransaction && !this.#closed;
-      if (isGone && (action === 'commit' || action === 'release')) {
+      if (action === 'commit' || action === 'rollback') this.#endLostTransaction();
+      const hasEnded = inTransaction && !this.inTransaction && !this.#closed;
+      if (hasEnded && (action === 'commit' || action === 'release')) {
         this.#failedCommit = failedCommitOf(error);
       }
-      if (!isGone || action !== 'rollback' || !(await this.#replaceLostTransaction())) throw error;
+      if (!hasEnded || action !== 'rollback' || !(await this.#replaceLostTransaction()))
+        throw error;
       return this.#ask(sql, { ask, reader, commits: false });
     }
   }
@@ -164,7 +173,6 @@ export class ClientSession {
 
   /** Begins an empty transaction, so that the ROLLBACK of one that is gone succeeds. Returns false if the session cannot continue. */
   async #replaceLostTransaction(): Promise<boolean> {
-    this.forgetLostTransaction();
     if (this.lost) return false;
     const ask = (session: WireSession) => session.run('BEGIN', noParameters, noReader);
     await this.#ask('BEGIN', { ask, reader: undefined, commits: false });
@@ -186,6 +194,7 @@ export class ClientSession {
     this.#giveBack();
     this.#beginsExclusive = withLock;
     this.#lost = undefined;
+    this.#needsEnd = false;
     const { failedCommit, ...rest } = state;
     this.#failedCommit = failedCommit;
     // Followers answer only sessions whose state is the very object `newState`.
@@ -193,12 +202,14 @@ export class ClientSession {
   }
 
   /** The client has ended a transaction that was lost, so nothing can rely on it any more. Lost temporary tables stay an error. */
-  forgetLostTransaction(): void {
+  #endLostTransaction(): void {
+    this.#needsEnd = false;
     if (this.#state.irreplaceable === 0) this.#lost = undefined;
   }
 
-  /** The transaction is gone, and the client has not heard of it: no statement runs any more. */
+  /** The transaction is gone, and the client has not heard of it: no statement runs until the client ends it. */
   giveUp(): void {
+    this.#needsEnd = true;
     this.#lost ??= new TransactionLost(
       'the transaction was rolled back, run it again from its start',
     );
@@ -358,6 +369,7 @@ export class ClientSession {
   }
 
   #lose(inTransaction: boolean): TransactionLost {
+    this.#needsEnd = inTransaction;
     this.#lost = new TransactionLost(
       inTransaction
         ? 'the leader has changed: the transaction was rolled back, run it again from its start'

@@ -40,7 +40,7 @@ const aborts = {
     run: ({ harness }) => harness.gateway.interrupt(1),
   },
   'an operator ends its write': {
-    error: /^failure 516 the transaction was rolled back after an error.*: interrupted$/,
+    error: /^failure 1 the transaction was rolled back after an error.*: interrupted$/,
     options: { threadDelayMs: 5, limits: { idleTransactionTimeoutMs: 0 } },
     async run({ a, harness }) {
       a.send(request.querySql(long));
@@ -53,7 +53,7 @@ const aborts = {
     },
   },
   'its write runs into the statement timeout': {
-    error: /^failure 516 the transaction was rolled back after an error.*--statement-timeout/,
+    error: /^failure 1 the transaction was rolled back after an error.*--statement-timeout/,
     options: { moving: 'none', limits: { statementTimeoutMs: 50, idleTransactionTimeoutMs: 0 } },
     async run({ a, harness }) {
       hurry(harness, 1);
@@ -61,7 +61,7 @@ const aborts = {
     },
   },
   'it changes too many pages': {
-    error: /^failure 516 the transaction was rolled back after an error.*--max-transaction-pages/,
+    error: /^failure 1 the transaction was rolled back after an error.*--max-transaction-pages/,
     async run({ a, harness }) {
       Object.assign(harness.store.limits, { transactionPages: 20 });
       await a.exec('INSERT INTO other VALUES (?)', 'x'.repeat(300_000));

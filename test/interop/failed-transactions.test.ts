@@ -60,6 +60,10 @@ const failures = {
   'an abort before COMMIT': [kill, 'commit'],
   'a conflict half-way': [conflict, `write ${takesLock}`],
   'an abort half-way': [kill, `write ${credit}`],
+  'a value that is too large': [
+    async () => {},
+    'write INSERT INTO accounts VALUES (3, zeroblob(1e9))',
+  ],
   'a limit half-way': [async () => {}, `write ${tooLarge}`],
 };
 

@@ -88,7 +88,14 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
     { code: 'TRANSACTION_LOST' },
     { code: 'TRANSACTION_LOST' },
   ]);
-  t.equal(app.baton, null, 'what follows cannot run outside of the transaction');
+  // Clients take a null baton for a new stream, where the next statement would commit on its own.
+  t.not(app.baton, null);
+  t.match(await app.execute('INSERT INTO plain VALUES (-3)'), { code: 'TRANSACTION_LOST' });
+  t.match(await app.send({ type: 'get_autocommit' }), [{ is_autocommit: false }]);
+  t.match(await app.send(execute('ROLLBACK'), execute('SELECT 1')), [
+    { type: 'execute' },
+    { type: 'execute' },
+  ]);
 
   await Promise.all([plain.more(50), batched.more(50)]);
   await Promise.all([plain.stop(), batched.stop()]);

@@ -1,4 +1,4 @@
-import { conflictCode, errorTable } from '../../../src/base/error-table.ts';
+import { abortCode, conflictCode, errorTable } from '../../../src/base/error-table.ts';
 import {
   commits,
   repeatsFailedCommit,
@@ -228,7 +228,7 @@ function endsWithConnection({ control, setting }: Effects): boolean {
 function abortedBy(cause: unknown): unknown {
   const aborted = errorTable.transactionAborted;
   const wire = cause instanceof ClientError ? cause.wire : undefined;
-  if (wire === conflictCode || wire === aborted.wire) return cause;
+  if (wire === conflictCode || wire === abortCode) return cause;
   const message = `${aborted.message}: ${(cause as Error).message}`;
   return new ClientError('refused', message, { wire: aborted.wire, cause });
 }

@@ -1,4 +1,4 @@
-import { errorTable } from '../../../src/base/error-table.ts';
+import { abortCode, errorTable } from '../../../src/base/error-table.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { Deadline } from './deadline.ts';
 import { ClientError, SqlError } from './errors.ts';
@@ -39,10 +39,8 @@ export async function fateOf(connection: DatabaseConnection): Promise<Fate> {
 
 /** Whether the server gives this error for a transaction that it has rolled back itself. */
 export function isAbort(error: unknown): boolean {
-  return (
-    error instanceof ClientError &&
-    (error.wire === errorTable.transactionAborted.wire || error.code === 'busy')
-  );
+  if (isRefusal(error, errorTable.transactionAborted.message)) return true;
+  return error instanceof ClientError && (error.wire === abortCode || error.code === 'busy');
 }
 
 /** Leaves the connection without a transaction, or closed. This never fails. */

@@ -1,6 +1,6 @@
 import { assertSession } from '../../base/assert.ts';
-import { conflictCode } from '../../base/error-table.ts';
-import { DqliteError, errorTable } from '../../base/errors.ts';
+import { abortCode, conflictCode } from '../../base/error-table.ts';
+import { DqliteError } from '../../base/errors.ts';
 import {
   commits,
   repeatsFailedCommit,
@@ -335,7 +335,7 @@ function isMistake(error: DqliteError): boolean {
 /** The error for the statements that follow in an aborted transaction. */
 function errorAfter(cause: DqliteError): DqliteError {
   const { code, message, wire } = cause;
-  if (wire === errorTable.transactionAborted.wire || code === 'mayOnlyRead') return cause;
+  if (wire === abortCode || code === 'transactionAborted' || code === 'mayOnlyRead') return cause;
   // A plain "busy" would invite a retry of the statement, but only one of the transaction can help.
   if (code === 'busy' || wire === conflictCode) return lockedSnapshot();
   return DqliteError.of('transactionAborted', message);

@@ -68,6 +68,7 @@ export async function runPipeline(
     // The later requests may rely on the transaction, so none of them is carried out.
     const text = told(error);
     for (let i = 0; i < requests.length; i++) results[i] ??= text;
+    stream.closed ||= requests.some((request) => (request as Fields | null)?.type === 'close');
   }
   return results;
 }

@@ -1,4 +1,3 @@
-import { transactionControlOf } from '../../../../base/sql-kinds.ts';
 import { lengthOf } from '../../../../formats/cells.ts';
 import { enclosed, type Text } from '../../../../formats/long-text.ts';
 import { type Identity, isShutOut, shutOutError } from '../../../../gateway/ports/access.ts';
@@ -19,7 +18,6 @@ import { stepsFrom } from '../batch.ts';
 import { type Fields, fieldsOf, textOf } from '../input.ts';
 import type { LibsqlDependencies } from '../libsql-routes.ts';
 import { actionOf } from '../pipeline.ts';
-import { sqlFrom } from '../statement.ts';
 import { StoredTexts } from '../stored-texts.ts';
 import { FetchedCursor } from './fetched-cursor.ts';
 import { closeCode, type MessageSocket, type MessageUser } from './message-socket.ts';
@@ -175,19 +173,7 @@ export class HranaConnection implements MessageUser {
     const options = { size: new AnswerSize(maxAnswerBytes, memory), memory, extendedCodes };
     const target = { session: stream.session, texts: this.#texts, closed: false };
     const action = await inSlices(actionOf(request, target, options));
-    const sql = request.type === 'execute' ? sqlFrom(request.stmt, this.#texts) : '';
-    const control = transactionControlOf(sql)?.action;
-    if (control !== 'commit' && control !== 'rollback')
-      return { answer: stream.run(identity, action) };
-    // The client for Go puts the stream back into its pool, whatever the answer is.
-    const ending = async (): Promise<Text> => {
-      try {
-        return await action();
-      } finally {
-        stream.session.forgetLostTransaction();
-      }
-    };
-    return { answer: stream.run(identity, ending) };
+    return { answer: stream.run(identity, action) };
   }
 
   #openStream(id: number, identity: Identity): void {
