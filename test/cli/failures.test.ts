@@ -11,6 +11,7 @@ import { createProgram } from '../../src/cli/program.ts';
 import { responses } from '../../src/protocol/responses.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
+import { bufferedText } from '../support/buffered-text.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 
@@ -31,7 +32,7 @@ async function dqlited(
 ): Promise<Ended> {
   const [out, err] = [new PassThrough(), new PassThrough()];
   const code = await run(args, { in: Readable.from(['']), out, err, environment });
-  return { code, out: String(out.read() ?? ''), err: String(err.read() ?? '') };
+  return { code, out: bufferedText(out), err: bufferedText(err) };
 }
 
 /** Servers that do not answer a request as they should. */
@@ -198,7 +199,7 @@ t.test('a bug is reported in one line, and with its stack when DQLITED_STACK is 
   const versionWith = async (environment: Readonly<Record<string, string>>): Promise<Ended> => {
     const err = new PassThrough();
     const code = await run(['--version'], { in: new PassThrough(), out, err, environment });
-    return { code, out: '', err: String(err.read()) };
+    return { code, out: '', err: bufferedText(err) };
   };
 
   const plain = await versionWith({});

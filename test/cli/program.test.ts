@@ -9,6 +9,7 @@ import t from 'tap';
 import { packagedService } from '../../src/cli/local-server.ts';
 import { run } from '../../src/cli/main.ts';
 import type { Terminal } from '../../src/cli/output/terminal.ts';
+import { bufferedText } from '../support/buffered-text.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';
@@ -34,7 +35,7 @@ async function dqlited(
 ): Promise<Ended> {
   const [out, err] = [new PassThrough(), new PassThrough()];
   const code = await run(args, { in: Readable.from([input]), out, err, environment });
-  return { code, out: String(out.read() ?? ''), err: String(err.read() ?? '') };
+  return { code, out: bufferedText(out), err: bufferedText(err) };
 }
 
 /** Runs a command line in a process of its own. */
@@ -246,8 +247,8 @@ t.test('with one server', async (t) => {
       const code = await run(args, { in: input, out, err, environment: {} });
 
       t.equal(code, failed);
-      t.equal(String(out.read()), "'first'\nfirst\n'ü'\nü\n");
-      t.equal(String(err.read()), 'dqlited: line 4: no such column: nope\n');
+      t.equal(bufferedText(out), "'first'\nfirst\n'ü'\nü\n");
+      t.equal(bufferedText(err), 'dqlited: line 4: no such column: nope\n');
     },
   );
 
@@ -284,11 +285,11 @@ t.test('with one server', async (t) => {
       }
 
       t.equal(await ended, done);
-      const screen = String(out.read());
+      const screen = bufferedText(out);
       t.match(screen, /a\nb\n/);
       t.match(screen, /answer\n------\n {4}42\n/);
       t.match(screen, /app\*> /);
-      t.match(String(err.read()), /error: near "nonsense": syntax error\n[\s\S]*no command \.nope/);
+      t.match(bufferedText(err), /error: near "nonsense": syntax error\n[\s\S]*no command \.nope/);
       t.match(readFileSync(join(directory, '.dqlited_history'), 'utf8'), /^ 41 \+ 1 AS answer;$/m);
       t.equal((await sql('SELECT count(*) AS n FROM b', '--format', 'csv')).out, 'n\n0\n');
     },

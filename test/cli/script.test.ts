@@ -4,6 +4,7 @@ import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { run } from '../../src/cli/main.ts';
 import { ScriptedServer } from '../client/scripted-server.ts';
+import { bufferedText } from '../support/buffered-text.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 
@@ -20,7 +21,7 @@ async function feed(
   const [out, err] = [new PassThrough(), new PassThrough()];
   const args = ['sql', '-s', address, database];
   const code = await run(args, { in: Readable.from([script]), out, err, environment: {} });
-  return { code, err: String(err.read() ?? '') };
+  return { code, err: bufferedText(err) };
 }
 
 const ask = async (database: string, sql: string): Promise<string> =>

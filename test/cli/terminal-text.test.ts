@@ -7,6 +7,7 @@ import t from 'tap';
 import { Cluster } from '../../src/admin/cluster.ts';
 import { escaped, escapedLines } from '../../src/base/terminal-text.ts';
 import { run } from '../../src/cli/main.ts';
+import { bufferedText } from '../support/buffered-text.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 
@@ -80,13 +81,6 @@ t.test('the log on a terminal has no control characters from its fields', async 
   t.ok(stdout.includes(`"text":"${harmless}"`), stdout);
   t.same(partsIn(stdout), []);
 });
-
-/** Everything that was written. In Node 26 each `read` returns only one piece. */
-function textIn(stream: PassThrough): string {
-  let text = '';
-  for (let piece = stream.read(); piece !== null; piece = stream.read()) text += piece;
-  return text;
-}
 
 function partsIn(text: string): string[] {
   return parts.filter((part) => text.includes(part));

@@ -4,6 +4,7 @@ import { toJson } from '../../src/base/json.ts';
 import { rowsTo, type Terminal } from '../../src/cli/output/terminal.ts';
 import { type RowFormat, rowPrinter } from '../../src/formats/row-printers.ts';
 import type { Value } from '../../src/protocol/values.ts';
+import { bufferedText } from '../support/buffered-text.ts';
 
 const values: readonly Value[] = [
   { type: 'integer', value: 9223372036854775807n },
@@ -33,7 +34,7 @@ async function printed(
   await printer.begin(names);
   for (const row of rows) await printer.row(row);
   await printer.end();
-  return String(out.read() ?? '');
+  return bufferedText(out);
 }
 
 t.test(

@@ -5,6 +5,7 @@ import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { run } from '../../src/cli/main.ts';
 import { checkDisk } from '../../src/storage/disk/disk-check.ts';
+import { bufferedText } from '../support/buffered-text.ts';
 
 const directory = await mkdtemp(join(tmpdir(), 'dqlited-check-'));
 t.teardown(() => rm(directory, { recursive: true, force: true }));
@@ -12,7 +13,7 @@ t.teardown(() => rm(directory, { recursive: true, force: true }));
 async function dqlited(...args: string[]): Promise<{ code: number; out: string; err: string }> {
   const [out, err] = [new PassThrough(), new PassThrough()];
   const code = await run(args, { in: Readable.from([]), out, err, environment: {} });
-  return { code, out: String(out.read() ?? ''), err: String(err.read() ?? '') };
+  return { code, out: bufferedText(out), err: bufferedText(err) };
 }
 
 t.test('each back end is measured or has an obstacle, and no file is left behind', async (t) => {

@@ -1,5 +1,6 @@
 import { PassThrough, Readable } from 'node:stream';
 import { run } from '../../src/cli/main.ts';
+import { bufferedText } from './buffered-text.ts';
 
 /** Runs a `dqlited` command in this process, without a terminal. @returns its exit code and what it printed */
 export async function dqlited(
@@ -8,5 +9,5 @@ export async function dqlited(
 ): Promise<{ code: number; out: string; err: string }> {
   const [out, err] = [new PassThrough(), new PassThrough()];
   const code = await run(args, { in: Readable.from(['']), out, err, environment });
-  return { code, out: String(out.read() ?? ''), err: String(err.read() ?? '') };
+  return { code, out: bufferedText(out), err: bufferedText(err) };
 }

@@ -5,6 +5,7 @@ import { Connection } from '../../../packages/client/src/connection.ts';
 import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
 import { isExpected } from '../../../src/base/errors.ts';
 import { importTable } from '../../../src/cli/table-import/import-table.ts';
+import { bufferedText } from '../../support/buffered-text.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 
 /** A server, and one connection that imports into the table `t` of its database `app`. */
@@ -36,7 +37,7 @@ export async function importerFor(t) {
     }
     const names = (await select("SELECT name FROM pragma_table_info('t')")).flat();
     const rows = names.length === 0 ? [] : await select('SELECT * FROM t');
-    return { said: String(err.read() ?? ''), printed: String(out.read() ?? ''), names, rows };
+    return { said: bufferedText(err), printed: bufferedText(out), names, rows };
   };
   return { address, exec, load, path, select };
 }
