@@ -33,6 +33,7 @@ const longFiles = [
   'cli/import',
   'cli/import-table',
   'cli/table-import/dialects',
+  'cli/table-import/guesses',
   'cli/table-import/round-trip',
   'cli/exports',
   'cli/packages',
