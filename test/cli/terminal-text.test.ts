@@ -35,7 +35,7 @@ t.test('no command prints control characters from names or values on a terminal'
     });
     const terminal = { in: keyboard, out: Object.assign(out, { isTTY: true }), err };
     await run(args, { ...terminal, environment: { NO_COLOR: '1', HOME: directory } });
-    return [out, err].map(textIn).join('');
+    return [out, err].map(bufferedText).join('');
   };
   const table = `"${harmful}"`;
   const create = `CREATE TABLE ${table} (${table}); INSERT INTO ${table} VALUES ('${harmful}')`;
