@@ -15,5 +15,7 @@ t.test('the reader keeps nothing of the statements that it has returned', async 
     }
   }
   t.equal(count, 50_000);
-  t.ok(largest < 2 * chunkBytes, `a statement holds on to ${largest} bytes`);
+  // A small buffer is a slice of the pool, which has 64 KiB in Node.js 26.
+  const limit = 2 * Math.max(chunkBytes, Buffer.poolSize);
+  t.ok(largest < limit, `a statement holds on to ${largest} bytes`);
 });
