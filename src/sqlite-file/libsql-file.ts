@@ -33,7 +33,8 @@ export function removeRandomRowids(database: Database): string[] {
 /**
  * libSQL leaves a vector index empty, and keeps a graph in shadow tables. Here it is an ordinary
  * index with an entry for each row, so it is built anew, and the graph, which nothing would keep
- * up to date, is dropped. Returns a note for the user about each index.
+ * up to date, is dropped. Servers have only vectors of 32-bit floats, so an index on another type
+ * is dropped too: it would make every write of its column fail. Returns a note for the user about each index.
  */
 export function convertVectorIndexes(database: Database): string[] {
   const hasOptions = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?";
@@ -42,11 +43,14 @@ export function convertVectorIndexes(database: Database): string[] {
     "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type = 'index' AND sql LIKE '%libsql_vector_idx%'",
   );
   const notes = indexes.flatMap(([name, table, sql]) => {
-    const creation = withDimensions(database, String(table), String(sql));
-    if (creation === undefined) return [];
+    const index = vectorIndexIn(database, String(table), String(sql));
+    if (index === undefined) return [];
     database.exec(`DROP INDEX ${quotedName(String(name))}`);
     database.exec(`DROP TABLE IF EXISTS ${quotedName(`${name}_shadow`)}`);
-    database.exec(creation);
+    if (!/^(?:F32_BLOB|FLOAT32)\b/i.test(index.type)) {
+      return `the vector index ${name} and its graph, ${name}_shadow, were dropped, because dqlited has only vectors of 32-bit floats: ${table} keeps its ${index.type} values as blobs, which the vector functions cannot read`;
+    }
+    database.exec(index.creation);
     return `the vector index ${name} was rebuilt without libSQL's graph, ${name}_shadow`;
   });
   if (notes.length > 0) database.exec(`DROP TABLE ${optionsTable}`);
@@ -54,10 +58,14 @@ export function convertVectorIndexes(database: Database): string[] {
 }
 
 /**
- * Adds the dimensions of the column's type as an option, as a server does when it creates the
- * index. Returns undefined if the statement creates no vector index.
+ * Returns the type of the indexed column, and the statement with the dimensions of that type as an
+ * option, which a server adds when it creates the index. Returns undefined for any other index.
  */
-function withDimensions(database: Database, table: string, sql: string): string | undefined {
+function vectorIndexIn(
+  database: Database,
+  table: string,
+  sql: string,
+): { type: string; creation: string } | undefined {
   const lexer = new SqlLexer(sql);
   while (lexer.next() && !lexer.is('('));
   if (!(lexer.next() && lexer.is('LIBSQL_VECTOR_IDX') && lexer.next() && lexer.next())) {
@@ -69,6 +77,8 @@ function withDimensions(database: Database, table: string, sql: string): string 
   );
   const dimensions = /\(\s*(\d+)\s*\)$/.exec(String(type))?.[1];
   while (lexer.next() && !lexer.is(')'));
-  if (dimensions === undefined || /'dimensions=/i.test(sql)) return sql;
-  return `${sql.slice(0, lexer.start)}, 'dimensions=${dimensions}'${sql.slice(lexer.start)}`;
+  const option =
+    dimensions === undefined || /'dimensions=/i.test(sql) ? '' : `, 'dimensions=${dimensions}'`;
+  const creation = `${sql.slice(0, lexer.start)}${option}${sql.slice(lexer.start)}`;
+  return { type: String(type), creation };
 }

@@ -78,14 +78,17 @@ t.test('a file of libSQL imports with its vector index', async (t) => {
       CREATE TABLE libsql_vector_meta_shadow (name TEXT PRIMARY KEY, metadata BLOB) WITHOUT ROWID;
       CREATE TABLE near_shadow (index_key INTEGER, data BLOB, PRIMARY KEY (index_key));
       CREATE INDEX near ON movies (e) WHERE 0; CREATE TABLE r(x); INSERT INTO r(rowid, x) VALUES (77, 1);
+      CREATE TABLE wide (e F64_BLOB(2)); INSERT INTO wide VALUES (x'000000000000f03f000000000000004002');
+      CREATE TABLE far_shadow (index_key INTEGER, data BLOB); CREATE INDEX far ON wide (e) WHERE 0;
       PRAGMA writable_schema=ON;
+      UPDATE sqlite_master SET sql = 'CREATE INDEX far ON wide(libsql_vector_idx(e))' WHERE name = 'far';
       UPDATE sqlite_master SET sql = 'CREATE INDEX near ON movies(libsql_vector_idx(e))' WHERE name = 'near';
       UPDATE sqlite_master SET sql = sql || ' RANDOM ROWID' WHERE name = 'r'`,
     );
     const before = readFileSync(path);
     t.match(await builtDqlited(['import', '-s', address, 'movies', path]), {
       code: 0,
-      err: /RANDOM ROWID.*vector index near/s,
+      err: /RANDOM ROWID.*vector index near was rebuilt.*far_shadow, were dropped/s,
     });
     t.ok(readFileSync(path).equals(before), 'the file is unchanged');
     t.match(
@@ -93,8 +96,8 @@ t.test('a file of libSQL imports with its vector index', async (t) => {
       /dimensions/,
     );
     const query = `DELETE FROM movies WHERE id = 1; SELECT id FROM vector_top_k('near', '[0,1]', 1);
-      SELECT rowid FROM r; PRAGMA integrity_check`;
-    t.equal(await answerTo('movies', query), '2\n77\nok');
+      REINDEX; SELECT length(e) FROM wide; SELECT rowid FROM r; PRAGMA integrity_check`;
+    t.equal(await answerTo('movies', query), '2\n17\n77\nok');
   }
 });
 
