@@ -265,7 +265,7 @@ t.test('an interrupted import leaves nothing behind', async (t) => {
     async () => {
       const copy = file(`no-${++attempts}`);
       const { err } = await dqlited(['dump', '--from', daemon.address, 'interrupted', copy]);
-      return /does not exist/.test(err);
+      return /there is no database/.test(err);
     },
     () => 'the server forgets the database',
   );

@@ -46,7 +46,7 @@ async function contentOf(database: string): Promise<string> {
   const path = newPath();
   const { code, err } = await direct('dump', database, path);
   if (code === 0) return judged(path);
-  if (/does not exist/.test(err)) return 'none';
+  if (/there is no database/.test(err)) return 'none';
   throw new Error(err);
 }
 

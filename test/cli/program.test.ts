@@ -354,7 +354,7 @@ t.test('with one server', async (t) => {
     );
     t.match(await dqlited(['dump', ...servers, 'nope', join(directory, 'nope.db')]), {
       code: failed,
-      err: /does not exist/,
+      err: /there is no database "nope"/,
     });
     t.notOk(existsSync(join(directory, 'nope.db')));
     t.match(await dqlited(['dump', ...servers, 'app', directory]), {

@@ -9,7 +9,7 @@ import { ClientError } from '../../../packages/client/src/errors.ts';
 import { listDatabases } from '../../admin/database-list.ts';
 import { DumpConnection, type DumpedImage, withoutLog } from '../../admin/dump.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { Failure, isExpected, UsageError } from '../../base/errors.ts';
+import { errorTable, Failure, isExpected, UsageError } from '../../base/errors.ts';
 import { placeSqliteFile, targetOf } from '../../operations/offline/whole-file.ts';
 import { address as anyAddress } from '../../operations/settings/setting-kinds.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
@@ -149,6 +149,10 @@ class DumpSource {
         say(this.#terminal, `${connection.address} sends no digest: only the size is compared`);
       }
       return work(image);
+    }).catch((error: unknown) => {
+      const isMissing =
+        error instanceof ClientError && error.wire === errorTable.databaseNotFound.wire;
+      throw isMissing ? new Failure(`there is no database "${textOfName(name)}"`) : error;
     });
   }
 
