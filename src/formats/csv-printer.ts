@@ -32,7 +32,8 @@ export class CsvPrinter implements RowPrinter {
   protected field(value: Value): Text {
     const text = textOf(value);
     if (typeof text !== 'string') return text;
-    if (text === '' || hasAny(text, '",\r\n')) return quoted('', text);
+    // Unquoted, a leading space may be read as padding after the comma.
+    if (text === '' || text.startsWith(' ') || hasAny(text, '",\r\n')) return quoted('', text);
     return text.length <= PIECE_LENGTH ? text : encodedText(text, (piece) => piece);
   }
 }

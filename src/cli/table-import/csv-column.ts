@@ -2,20 +2,27 @@ import type { Value } from '../../protocol/values.ts';
 import { blobLiteralIn, type DeclaredColumn } from './declared-column.ts';
 import {
   type ColumnType,
+  type Expectation,
   fits,
+  isAccountingNegative,
+  isBareNegative,
   type Notation,
   type NumberValue,
   notationOf,
   numberIn,
+  plainFractionIn,
+  plainIntegerIn,
   ValueKinds,
 } from './numbers.ts';
 import {
   type DecimalMark,
   SampleMisleads,
   sampleRows,
+  shown,
   type TableOptions,
   textValue,
 } from './table.ts';
+import { roundingWarnings, Tally } from './tally.ts';
 
 const marks = ['.', ','] as const;
 const nullValue: Value = { type: 'null' };
@@ -41,7 +48,7 @@ export interface NumberStyle {
  * has none.
  * @throws SampleMisleads
  */
-export type CellReader = (cell: string, isQuoted: boolean) => Value | undefined;
+export type CellReader = (cell: string, isQuoted: boolean, line: number) => Value | undefined;
 
 /** What the cells of a column are when they are read with one decimal mark. */
 class Reading {
@@ -70,7 +77,11 @@ export class CsvColumn {
   /** The first cell that is neither a number nor a code like 007. */
   #firstText: string | undefined;
   /** Of the cells that are not empty. */
-  readonly #counts = { all: 0, numbers: 0, blobs: 0 };
+  readonly #counts = { all: 0, numbers: 0, blobs: 0, bareNegatives: 0 };
+  readonly #rounded = new Tally();
+  /** Whole numbers like (125), which were read as negative in a column that has no declared type. */
+  readonly #negated = new Tally();
+  readonly #expectation: Expectation;
   /** How many groups of digits the numbers have. Codes like 123.456.789 all have the same count. */
   readonly #groupCounts = new Set<number>();
   readonly #isNumeric: boolean;
@@ -85,6 +96,7 @@ export class CsvColumn {
     this.declared = declared;
     this.#isTextual = kind === 'text';
     this.#isNumeric = kind !== 'text' && kind !== 'blob' && kind !== 'any';
+    this.#expectation = declared?.expectation ?? 'nothing';
     this.#nullText = options.null;
     this.#isExact = options.null === '';
     this.#readings = {
@@ -105,6 +117,7 @@ export class CsvColumn {
     counts.all++;
     if (withPoint || withComma) {
       counts.numbers++;
+      if (counts.bareNegatives === counts.all - 1 && isBareNegative(cell)) counts.bareNegatives++;
       if (this.#groupCounts.size < 2) this.#groupCounts.add(cell.split(/[.,]/).length);
     } else if (this.#isExact && blobLiteralIn(cell)) counts.blobs++;
     else if (!marks.some((mark) => this.isNumber(cell, mark))) this.#firstText ??= cell;
@@ -125,7 +138,7 @@ export class CsvColumn {
 
   /** Whether a cell is a number if one is expected, even if it looks like a code. */
   isNumber(cell: string, mark: DecimalMark): boolean {
-    return numberIn(cell, this.#readings[mark].notation, true) !== undefined;
+    return numberIn(cell, this.#readings[mark].notation, 'float') !== undefined;
   }
 
   /** The first text in a column that has numbers for the most part. */
@@ -133,16 +146,55 @@ export class CsvColumn {
     return 2 * this.#counts.numbers > this.#counts.all ? this.#firstText : undefined;
   }
 
+  /** Without any other number beside them, cells like (1) and (2) are more likely text. */
+  get hasOnlyBareNegatives(): boolean {
+    const { all, bareNegatives } = this.#counts;
+    return !(this.#isNumeric || this.#isTextual) && all > 0 && bareNegatives === all;
+  }
+
+  /** What the user should know about the cells that were read since `reset`. */
+  warnings(name: string): string[] {
+    const { declared, stray } = this;
+    const warnings = [
+      ...(declared?.warnings ?? []),
+      ...roundingWarnings(name, this.#rounded),
+      ...this.#negated.warnings(
+        (values) =>
+          `${name} has whole numbers that were read as negative: ${values} (a TEXT column keeps them as they are)`,
+      ),
+    ];
+    if (declared !== undefined && declared.kind !== 'any') return warnings;
+    if (stray !== undefined) {
+      warnings.push(
+        `${name} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`,
+      );
+    }
+    if (this.hasOnlyBareNegatives) {
+      warnings.push(
+        `${name} has only cells like (1) or 1-, and is TEXT (an INTEGER column reads them as negative numbers)`,
+      );
+    }
+    return warnings;
+  }
+
+  /** Forgets the warnings, before the file is read again. */
+  reset(): void {
+    this.declared?.reset();
+    this.#rounded.reset();
+    this.#negated.reset();
+  }
+
   typeWith(mark: DecimalMark): 'INTEGER' | 'REAL' | 'TEXT' | 'BLOB' | 'empty' {
     const { all, blobs } = this.#counts;
     const { type } = this.#readings[mark].kinds;
-    if (this.#isTextual) return 'TEXT';
+    if (this.#isTextual || this.hasOnlyBareNegatives) return 'TEXT';
     if (blobs > 0 && blobs === all) return 'BLOB';
     return type === 'mixed' ? 'TEXT' : type;
   }
 
   hasNumbersWith(mark: DecimalMark): boolean {
     if (this.#isTextual || this.declared?.kind === 'blob') return false;
+    if (this.hasOnlyBareNegatives) return false;
     const { hasText, type } = this.#readings[mark].kinds;
     return this.#isNumeric ? !hasText && type !== 'empty' : type === 'INTEGER' || type === 'REAL';
   }
@@ -184,40 +236,52 @@ export class CsvColumn {
       };
     }
     const readNumber = this.#numberReader(style, type);
-    // A column without any other value shows no type that an empty text would contradict.
-    const keepsBlanks = isExact && !this.#isNumeric && (type === 'empty' || kind === 'any');
-    return (cell, isQuoted) => {
+    // A new column without any other value is created as TEXT.
+    const keepsBlanks = kind === undefined ? type === 'empty' : isExact && kind === 'any';
+    return (cell, isQuoted, line) => {
       if (keepsBlanks && cell.trim() === '')
         return isNull(cell, isQuoted) ? nullValue : textValue(cell);
-      return cell === nullText ? nullValue : readNumber(cell);
+      return cell === nullText ? nullValue : readNumber(cell, line);
     };
   }
 
   #numberReader(
     { isGuess, isSample, mark }: NumberStyle,
     type: ColumnType,
-  ): (cell: string) => Value | undefined {
+  ): (cell: string, line: number) => Value | undefined {
     const isNumeric = this.#isNumeric;
     const reading = this.#readings[mark];
     const takesOnlyNumbers = this.declared?.kind === 'integer' || this.declared?.kind === 'real';
+    const takesIntegers = isNumeric || type !== 'empty';
+    const takesFractions = !isGuess && type === 'REAL';
     const isNumberAtAll = (cell: string): boolean =>
       marks.some((one) => this.#numberIn(cell, this.#readings[one]));
-    return (cell) => {
+    return (cell, line) => {
+      const plain =
+        (takesFractions && plainFractionIn(cell, mark)) || (takesIntegers && plainIntegerIn(cell));
+      if (plain) return plain;
+      if (cell.trim() === '') return nullValue;
       if (isGuess && /[.,]/.test(cell) && isNumberAtAll(cell)) throw new SampleMisleads();
       const number = this.#numberIn(cell, reading);
-      if (number !== undefined && (isNumeric || fits(type, number))) return number;
-      if (cell.trim() === '') return nullValue;
+      if (number !== undefined && (isNumeric || fits(type, number))) {
+        if (number.isRounded) this.#rounded.add(shown(cell), line);
+        if (!isNumeric && number.type === 'integer' && isAccountingNegative(cell)) {
+          this.#negated.add(shown(cell), line);
+        }
+        return number;
+      }
       if (!isNumeric || (isSample && isNumberAtAll(cell))) throw new SampleMisleads();
       return takesOnlyNumbers ? undefined : textValue(cell);
     };
   }
 
   #numberIn(cell: string, { notation }: Reading): NumberValue | undefined {
-    // In a column like DATE or UUID, what looks like a code is left to SQLite.
-    const isExpected = this.#isNumeric && this.declared?.kind !== 'other';
-    const number = numberIn(cell, notation, isExpected);
-    if (number !== undefined || !(isExpected || this.#isExact)) return number;
-    return infinities.get(cell);
+    const number = numberIn(cell, notation, this.#expectation);
+    if (number === undefined) {
+      return this.#expectation !== 'nothing' || this.#isExact ? infinities.get(cell) : undefined;
+    }
+    // In a column like DATE, 1995- is not a negative year.
+    return this.declared?.kind === 'other' && isBareNegative(cell) ? undefined : number;
   }
 
   /** A column that stays TEXT because of a currency or a stray word still shows the notation. */

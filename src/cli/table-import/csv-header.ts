@@ -1,7 +1,9 @@
-import { type CsvRecord, isFigure, reachOf, widthOf } from './csv-records.ts';
+import { type CsvRecord, isFigure, isLabelled, reachOf, widthOf } from './csv-records.ts';
 
 /** A record is compared with this many of the records below it. */
 const comparedRows = 50;
+/** A title rarely has more lines of a key and a value than this. */
+const usualPairs = 10;
 
 /** Where the table begins. Positions refer to the records that were searched. */
 export interface HeaderChoice {
@@ -51,10 +53,12 @@ export function roleOf(records: readonly CsvRecord[], at: number): Role {
 /**
  * Finds the header among the first records of a file, none of which is blank. The first record is
  * the header unless the records below show that it is a title.
+ * @param isSpaced the records were read with a space after each delimiter
  * @param namesColumns whether a record lists columns of the table that is being loaded
  */
 export function findHeader(
   records: readonly CsvRecord[],
+  isSpaced: boolean,
   namesColumns: (record: CsvRecord) => boolean,
 ): HeaderChoice {
   let choice: HeaderChoice = { header: 0, rival: undefined };
@@ -77,10 +81,11 @@ export function findHeader(
     if (record.problem === undefined && reachOf(record) > 1 && (isWider || mayFollowTitle)) {
       const above = records.slice(0, at);
       const candidate = new Candidate(records, at);
-      const verdict = isWider
-        ? judgeWider(candidate, above)
+      let verdict = isWider
+        ? judgeWider(candidate, above, isSpaced)
         : judgeOther(candidate, above, choice.header, hasTable);
       if (namesColumns(record) && verdict !== 'row') return { header: at, rival: undefined };
+      if (verdict === 'header' && mayBeTable(above, candidate)) verdict = 'unknown';
       if (verdict === 'header') choice = { header: at, rival: undefined };
       if (verdict === 'unknown') choice = { ...choice, rival: choice.rival ?? at };
     }
@@ -89,8 +94,31 @@ export function findHeader(
   return choice;
 }
 
+/**
+ * Whether the lines above a header may be a table of their own, with a footer or a second table
+ * below it. Every choice of a header passes this check before the lines above it are skipped.
+ */
+function mayBeTable(above: readonly CsvRecord[], { names, role, rows }: Candidate): boolean {
+  const lines = above.filter((one) => one.problem === undefined && !isLabelled(one));
+  // Several rows with several columns of figures, as in a bank statement, are not a footer.
+  const isSubstantial = rows.length > 1 && names > 1;
+  const single = lines.filter((one) => reachOf(one) === 1);
+  if (!isSubstantial && single.length > 2 * (rows.length + 1)) return true;
+  const several = lines.filter((one) => reachOf(one) > 1);
+  return [...new Set(several.map(({ cells }) => cells.length))].some((length) => {
+    const block = several.filter(({ cells }) => cells.length === length);
+    if (block.length < 3) return false;
+    // A title may have pairs of a key and a value, but hardly more columns.
+    const wide = block.filter(({ cells }) => cells.filter((cell) => cell.trim()).length > 2);
+    if (role !== 'header' || wide.length > 2) return true;
+    const beginsWithNames = !block[0]?.cells.some((cell) => /\d/.test(cell));
+    if (block.length > usualPairs && beginsWithNames) return true;
+    return !isSubstantial && block.length > rows.length + 1;
+  });
+}
+
 /** Judges a record that fills more cells than any record above it. */
-function judgeWider(candidate: Candidate, above: readonly CsvRecord[]): Role {
+function judgeWider(candidate: Candidate, above: readonly CsvRecord[], isSpaced: boolean): Role {
   const { names, record, role, rows, width } = candidate;
   const several = above.filter((one) => reachOf(one) > 1 && one.problem === undefined);
   const areLabels = several.every(({ cells }) => /:\s*$/.test(cells[0] ?? ''));
@@ -110,8 +138,14 @@ function judgeWider(candidate: Candidate, above: readonly CsvRecord[]): Role {
       return 'row';
     }
     if (role === 'header') return hasRows ? 'unknown' : 'header';
-    if (several.length === 0)
-      return isSetApart || above.length <= rows.length + 1 ? 'header' : 'unknown';
+    if (several.length === 0) {
+      if (isSetApart) return 'header';
+      // The lines may be one column whose cells contain the delimiter, like "Doe, Jane" or "1,50".
+      const isProse = isSpaced || record.cells[1]?.startsWith(' ');
+      const isName = above.length === 1 && /^\s*\S+( \S+)?\s*$/.test(above[0]?.cells[0] ?? '');
+      const mayBeColumn = role === 'row' || isProse || isName || above.length > rows.length + 1;
+      return mayBeColumn ? 'unknown' : 'header';
+    }
     if (!isSetApart) return 'row';
     return hasRows || (!areLabels && several.length > rows.length + 1) ? 'unknown' : 'header';
   }
@@ -123,9 +157,9 @@ function judgeWider(candidate: Candidate, above: readonly CsvRecord[]): Role {
   const followsGap = record.line > (above.at(-1)?.lastLine ?? 0) + 1;
   if (several.length === 0) {
     if (role === 'row' && !areRowsWider) return 'row';
+    // Without a gap or names above figures, the first line may be a header that names one column.
     const isLone = above.length === 1 && (followsGap || reachOf(record) > 2);
-    if (isLone || (areRowsWider && (role === 'header' || followsGap))) return 'header';
-    return areRowsWider && above.length <= rows.length + 1 ? 'header' : 'unknown';
+    return (isLone || areRowsWider) && (role === 'header' || followsGap) ? 'header' : 'unknown';
   }
   if (!hasRows) {
     const beginsWithTitle = above[0] !== several[0];

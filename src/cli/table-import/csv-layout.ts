@@ -32,6 +32,8 @@ interface Reading {
   /** The records that are not blank, from the header on. */
   readonly table: readonly CsvRecord[];
   readonly rival: CsvRecord | undefined;
+  /** The rival has names above columns of figures. */
+  readonly isRivalStrong: boolean;
   readonly role: Role;
   readonly width: number;
   /** The header lists columns of the existing table. */
@@ -53,6 +55,12 @@ const sampleLength = 64 * 1024;
 /** For the user: "semicolons". */
 export function nameOfDelimiter(delimiter: string): string {
   return delimiterNames[delimiter] ?? JSON.stringify(delimiter);
+}
+
+/** For the user: "cells separated by commas and a space". */
+export function describeDelimiter({ delimiter, isSpaced, newline }: CsvDialect): string {
+  if (delimiter === newline) return 'one cell in each line';
+  return `cells separated by ${nameOfDelimiter(delimiter)}${isSpaced ? ' and a space' : ''}`;
 }
 
 /** Detects what the options leave open. @throws UsageError when two readings fit equally well */
@@ -78,10 +86,14 @@ export async function detectLayout(
     sample.read({ delimiter, newline, quote, isSpaced: false }, isWhole);
 
   const named = options.delimiter ?? (options.format === 'tsv' ? '\t' : declared);
-  let reading = named === undefined ? bestReading(source.name, read) : read(named);
+  let reading =
+    named === undefined ? bestReading(source.name, read) : read(named === 'none' ? newline : named);
   const { delimiter } = reading.dialect;
   const names = reading.table[0]?.cells ?? [];
-  const hasApostrophes = names.length > 1 && names.every((name) => /^'.*'$/.test(name));
+  const hasApostrophes =
+    names.length > 1 &&
+    reading.table[0]?.quoted.length === 0 &&
+    names.every((name) => /^'.*'$/.test(name));
   if (options.quote === undefined && hasApostrophes && !reading.namesColumns) {
     reading = read(delimiter, "'");
   }
@@ -92,8 +104,12 @@ export async function detectLayout(
   }
   if (reading.rival !== undefined) {
     const { line } = reading.rival;
+    const above = reading.table[reading.table.indexOf(reading.rival) - 1];
+    // Below a header with one cell, wider lines are rows only if their delimiters are text.
+    const isOneColumn = header.cells.length === 1 && above?.lastLine === line - 1;
+    const first = `--skip ${header.line - 1}${isOneColumn ? ' --delimiter none' : ''}`;
     throw new UsageError(
-      `${source.name}: the header may be line ${header.line} or line ${line}: say which with --skip ${header.line - 1} or --skip ${line - 1}`,
+      `${source.name}: the header may be line ${header.line} or line ${line}: say which with ${first} or --skip ${line - 1}`,
     );
   }
   // Without a header, blank lines at the top may be rows.
@@ -137,7 +153,10 @@ class Sample {
     const line = other.table[0]?.line;
     const first = plain.table.find((record) => record.line === line) ?? plain.table[0];
     const hasSpaces = first !== undefined && reachOf(first) > 1 && isSpaced(first);
-    const isShown = hasSpaces && (header !== false || plain.table.every(isSpaced));
+    const hasExactName = this.#existing?.allColumns.some(
+      ({ name }) => name.startsWith(' ') && first?.cells.includes(name),
+    );
+    const isShown = hasSpaces && !hasExactName && (header !== false || plain.table.every(isSpaced));
     const fitsBetter = other.counts.fit > plain.counts.fit;
     return spaced === true || isShown || fitsBetter ? other : plain;
   }
@@ -154,7 +173,7 @@ class Sample {
       cells.every((name) => name.trim() === '' || this.#existing?.find(name) !== undefined);
     const { header, rival } =
       skip === undefined && hasHeader !== false
-        ? findHeader(records, namesColumns)
+        ? findHeader(records, dialect.isSpaced, namesColumns)
         : { header: 0, rival: undefined };
     const table = records.slice(header);
     const [first, second] = table;
@@ -164,6 +183,7 @@ class Sample {
       dialect,
       table,
       rival: rival === undefined ? undefined : records[rival],
+      isRivalStrong: rival !== undefined && roleOf(records, rival) === 'header',
       role: first === undefined ? 'unknown' : roleOf(table, 0),
       width,
       namesColumns: first !== undefined && namesColumns(first),
@@ -178,6 +198,9 @@ function bestReading(file: string, read: (delimiter: string) => Reading): Readin
   const fallback = readings[/\.tsv(\.gz)?$/i.test(file) ? 2 : 0] as Reading;
   let best = readings.filter(isTable);
   if (fallback.namesColumns && !best.some(({ namesColumns }) => namesColumns)) return fallback;
+  // A single column whose cells all end with a semicolon also fits as a table with an unused column.
+  if (fallback.namesColumns && fallback.counts.title + fallback.counts.misfit === 0)
+    return fallback;
   const merits: readonly ((reading: Reading) => number | boolean)[] = [
     ({ namesColumns }) => namesColumns,
     ({ counts, table }) => counts.title + counts.misfit === 0 && table[0]?.problem === undefined,
@@ -200,7 +223,16 @@ function bestReading(file: string, read: (delimiter: string) => Reading): Readin
 }
 
 /** In a file with one column, a few cells may contain any delimiter by chance. */
-function isTable({ counts, namesColumns, rival, role, table, width }: Reading): boolean {
+function isTable({
+  counts,
+  isRivalStrong,
+  namesColumns,
+  rival,
+  role,
+  table,
+  width,
+}: Reading): boolean {
+  if (isRivalStrong) return true;
   if (
     rival !== undefined &&
     table.filter(({ cells }) => cells.length > 1).length * 2 > table.length

@@ -3,6 +3,7 @@ import { countOf, maxRowLength } from './table.ts';
 
 /** How a text is split into records and cells. */
 export interface CsvDialect {
+  /** Equals `newline` if each line is one cell. */
   readonly delimiter: string;
   /** With '\n', a line may also end with CRLF. */
   readonly newline: '\n' | '\r';
@@ -137,7 +138,7 @@ export class CsvParser {
       while (isSpaced && text[open] === ' ') open++;
       if (text[open] !== quote) {
         const end = text.indexOf(delimiter, at);
-        if (end < 0 || end > lineEnd) {
+        if (end < 0 || end >= lineEnd) {
           cells.push(this.#lastCell(at, lineEnd));
           break;
         }
@@ -233,6 +234,11 @@ export function isBlank({ cells }: CsvRecord): boolean {
 export function widthOf(header: CsvRecord, next: CsvRecord = header): number {
   const agree = next.cells.length >= reachOf(header) && reachOf(next) <= header.cells.length;
   return (agree ? next : header).cells.length;
+}
+
+/** Whether a record begins with a label like "Account:", or is a comment. */
+export function isLabelled({ cells }: CsvRecord): boolean {
+  return /^\s*#|:\s*$/.test(cells[0] ?? '');
 }
 
 const amountOrTime =

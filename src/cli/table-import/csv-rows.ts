@@ -1,7 +1,15 @@
 import { UsageError } from '../../base/errors.ts';
 import { counted } from '../../base/trace.ts';
 import { type CsvLayout, nameOfDelimiter } from './csv-layout.ts';
-import { type CsvRecord, csvRecords, isBlank, isFigure, widthOf } from './csv-records.ts';
+import {
+  type CsvRecord,
+  csvRecords,
+  isBlank,
+  isFigure,
+  isLabelled,
+  reachOf,
+  widthOf,
+} from './csv-records.ts';
 import { LineAccount } from './line-account.ts';
 import type { SourceText } from './source-text.ts';
 import { badLine, SampleMisleads, shown, type TableOptions } from './table.ts';
@@ -16,6 +24,8 @@ const remarkLabel = /^\s*(#|\*|\(\d+ \p{L}+( affected)?\)|\p{L}[\p{L} ]*:(\s|$)|
 
 /** A footer has at most this many records. They are held back until the file ends. */
 const maxFooterRecords = 1000;
+/** A footer with more lines of several cells than this may be a second table. */
+const usualFooterRecords = 10;
 /** This many rows show whether the first column holds figures. */
 const comparedRows = 50;
 
@@ -90,8 +100,11 @@ export class CsvRows {
     if (isQuoteAssumed) return new SampleMisleads();
     const count = `${counted(cells.length, 'cell')} instead of ${this.width}, separated by ${nameOfDelimiter(delimiter)}`;
     const flags = `see --delimiter, --quote${footerAdvice === '' ? ', --skip and --skip-footer' : ' and --skip'}`;
+    const oneColumn = this.width === 1 ? 'if each line is one cell, add --delimiter none; or ' : '';
     const advice =
-      problem === undefined ? flags : 'if quotes are ordinary characters, add --quote none';
+      problem === undefined
+        ? oneColumn + flags
+        : 'if quotes are ordinary characters, add --quote none';
     return badLine(this.source.name, line, `${problem ?? count} (${footerAdvice}${advice})`);
   }
 }
@@ -238,7 +251,9 @@ class RowPass {
       );
     }
     const isFooter = held.every((record) => !this.#fits(record) && this.#isRemark(record));
-    if (!isFooter || options.skipFooter !== undefined) {
+    const tabular = held.filter((record) => reachOf(record) > 1 && !isLabelled(record)).length;
+    const mayBeTable = tabular > 2 && tabular > Math.min(this.account.rows, usualFooterRecords);
+    if (!isFooter || mayBeTable || options.skipFooter !== undefined) {
       const misfit = held.find((record) => !this.#fits(record)) ?? first;
       throw this.#file.misfit(
         misfit,

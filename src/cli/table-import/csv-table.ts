@@ -1,7 +1,7 @@
 import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import { type CellReader, CsvColumn } from './csv-column.ts';
-import { detectLayout, nameOfDelimiter } from './csv-layout.ts';
+import { describeDelimiter, detectLayout } from './csv-layout.ts';
 import { type CsvRecord, isFigure } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
 import { decimalMarkOf } from './decimal-mark.ts';
@@ -24,7 +24,10 @@ import {
 interface DescribedColumn {
   readonly name: string;
   readonly type: string;
-  /** The column has neither a name nor a value. Spreadsheets save columns that were once in use. */
+  /**
+   * The column is generated, or has neither a name nor a value. Spreadsheets save columns that were
+   * once in use.
+   */
   readonly isUnused: boolean;
   readonly read: CellReader;
   readonly declared: DeclaredColumn | undefined;
@@ -49,27 +52,24 @@ export async function csvTable(
     return new CsvColumn(target && new DeclaredColumn(target, options.blobs), options);
   });
   const isSample = !(await scan(file, columns, extent));
+  if (isSample && columns.some((column) => column.hasOnlyBareNegatives)) throw new SampleMisleads();
   const newNames = distinctNames(columns.map((_, i) => names[i] ?? ''));
   let mark: DecimalMark | undefined;
   try {
     mark = decimalMarkOf(source.name, columns, layout.delimiter, options);
     if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, mark ?? '.');
     if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
-    const hex = newNames.find((_, i) => columns[i]?.declared?.mayBeHex);
-    if (hex !== undefined) {
-      throw new UsageError(
-        `${source.name}: the blobs in ${hex} may be hexadecimal: say so with --blobs hex, or add --blobs base64 or --blobs text`,
-      );
-    }
   } catch (error) {
     throw isSample ? new SampleMisleads() : error;
   }
   const style = { mark: mark ?? '.', isGuess: isSample && mark === undefined, isSample };
   const declaredColumns = columns.flatMap(({ declared }) => declared ?? []);
-  for (const declared of declaredColumns) declared.decide(isSample);
+  for (const declared of declaredColumns) declared.decide(source.name, 'csv', isSample);
   const described = columns.map((column, i): DescribedColumn => {
     const type = column.typeWith(style.mark);
-    const isUnused = file.header !== undefined && type === 'empty' && !names[i]?.trim();
+    const isUnused =
+      targets?.[i]?.isGenerated ??
+      (file.header !== undefined && type === 'empty' && !names[i]?.trim());
     if (existing && !targets?.[i] && !isUnused) throw existing.lacks(file.place, newNames[i] ?? '');
     const name = targets?.[i]?.name ?? newNames[i] ?? '';
     const { declared } = column;
@@ -81,23 +81,19 @@ export async function csvTable(
       declared,
     };
   });
-  const strays = columns.flatMap(({ declared, stray }, i) => {
-    if ((declared !== undefined && declared.kind !== 'any') || stray === undefined) return [];
-    return `${newNames[i]} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`;
-  });
   let pass = file.pass();
   return {
     columns: described.filter(({ isUnused }) => !isUnused),
     findings: [...findingsOf(file, mark), ...declaredColumns.flatMap(({ findings }) => findings)],
     report: () => [
-      ...strays,
-      ...declaredColumns.flatMap(({ warnings }) => warnings),
+      ...(existing?.generatedWarnings(described.map(({ name }) => name)) ?? []),
+      ...described.flatMap(({ name }, i) => columns[i]?.warnings(name) ?? []),
       ...pass.warnings,
       ...pass.account.report(),
     ],
     async *chunks() {
       pass = file.pass();
-      for (const declared of declaredColumns) declared.reset();
+      for (const column of columns) column.reset();
       for await (const records of pass.chunks()) yield valuesOf(records, described, file);
     },
   };
@@ -111,6 +107,7 @@ function targetsOf(
   const header = record?.cells;
   if (header === undefined) {
     if (width === table.columns.length) return table.columns;
+    if (width === table.allColumns.length) return table.allColumns;
     throw new UsageError(
       `${place}: ${width} cells, and ${table.name} has ${table.columns.length} columns (see --delimiter and --skip)`,
     );
@@ -199,7 +196,7 @@ function valuesOf(
     let i = 0;
     for (const { declared, isUnused, name, read } of columns) {
       const cell = cells[i] ?? '';
-      const value = read(cell, cell === '' && quoted.includes(i));
+      const value = read(cell, cell === '' && quoted.includes(i), line);
       i++;
       if (value === undefined) {
         const cause = `${shown(cell)} is no number that the column ${name} can hold (see --decimal, --thousands, --null and --skip-footer)`;
@@ -216,9 +213,9 @@ function valuesOf(
 }
 
 function findingsOf({ header, layout }: CsvRows, mark: DecimalMark | undefined): string[] {
-  const { delimiter, isSpaced, quote } = layout;
+  const { quote } = layout;
   return [
-    `cells separated by ${nameOfDelimiter(delimiter)}${isSpaced ? ' and a space' : ''}`,
+    describeDelimiter(layout),
     ...(quote === '"' ? [] : [quote === undefined ? 'no quoting' : `quoted with ${quote}`]),
     ...(mark === undefined ? [] : [mark === ',' ? 'decimal commas' : 'decimal points']),
     header === undefined ? 'no header' : `header in line ${header.line}`,

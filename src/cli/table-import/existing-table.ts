@@ -13,6 +13,8 @@ export interface ExistingColumn {
    */
   readonly kind: 'integer' | 'real' | 'decimal' | 'boolean' | 'other' | 'text' | 'blob' | 'any';
   readonly hasDefault: boolean;
+  /** SQLite computes its values, so those in a file are left out. */
+  readonly isGenerated: boolean;
 }
 
 /** The table that gets the rows, if it exists. */
@@ -20,23 +22,29 @@ export class ExistingTable {
   readonly name: string;
   /** Those that a statement can set. */
   readonly columns: readonly ExistingColumn[];
+  /** Those that `SELECT *` returns, which includes generated columns. */
+  readonly allColumns: readonly ExistingColumn[];
 
   static async find(
     connection: DatabaseConnection,
     name: string,
     signal: AbortSignal | undefined,
   ): Promise<ExistingTable | undefined> {
-    const sql = "SELECT name, type, coalesce(dflt_value, '') FROM pragma_table_info(?)";
+    const sql = `SELECT name, type, coalesce(dflt_value, ''), CAST(hidden AS TEXT)
+      FROM pragma_table_xinfo(?) WHERE hidden <> 1`;
     const columns: ExistingColumn[] = [];
     for await (const { rows } of connection.query(sql, [{ type: 'text', value: name }], signal)) {
       for (const row of rows) {
-        const [column = '', type = '', fallback] = row.map((cell) =>
+        const [column = '', type = '', fallback, hidden] = row.map((cell) =>
           cell.type === 'text' ? cell.value : '',
         );
+        const isGenerated = hidden !== '0';
         columns.push({
           name: column,
           declared: type,
-          kind: kindOf(type),
+          // Cells that are left out must neither fail to convert nor count as evidence.
+          kind: isGenerated ? 'text' : kindOf(type),
+          isGenerated,
           hasDefault: fallback !== '',
         });
       }
@@ -46,15 +54,23 @@ export class ExistingTable {
 
   private constructor(name: string, columns: readonly ExistingColumn[]) {
     this.name = name;
-    this.columns = columns;
+    this.allColumns = columns;
+    this.columns = columns.filter(({ isGenerated }) => !isGenerated);
   }
 
   /** The column that a file means. Case and surrounding spaces do not matter. */
   find(name: string): ExistingColumn | undefined {
     return (
-      this.columns.find((column) => column.name === name) ??
-      this.columns.find((column) => keyOf(column.name) === keyOf(name))
+      this.allColumns.find((column) => column.name === name) ??
+      this.allColumns.find((column) => keyOf(column.name) === keyOf(name))
     );
+  }
+
+  /** Tells the user which of a file's columns are not loaded. */
+  generatedWarnings(names: readonly string[]): string[] {
+    return names
+      .filter((name) => this.find(name)?.isGenerated)
+      .map((name) => `${name} is a generated column: its values were computed, not loaded`);
   }
 
   /** The error for a column of a file that the table lacks. */

@@ -12,6 +12,7 @@ import { showDryRun } from './dry-run.ts';
 import { ExistingTable } from './existing-table.ts';
 import { ForeignKeys } from './foreign-keys.ts';
 import { jsonTable } from './json-table.ts';
+import { countIfReplacing } from './replaced-rows.ts';
 import { RefusedRows, RowInserter } from './row-inserter.ts';
 import { SourceFile } from './source-file.ts';
 import { SourceText } from './source-text.ts';
@@ -94,7 +95,7 @@ export async function loadTable(
       bar.end();
     }
   }
-  const { inserted, read } = await load.run().finally(() => {
+  const { inserted, read, replaced } = await load.run().finally(() => {
     bar.end();
     if (load.table !== undefined) say(terminal, findings(load.table));
   });
@@ -105,17 +106,24 @@ export async function loadTable(
   for (const line of load.table?.report() ?? []) say(terminal, line);
   const ignored =
     inserted < read ? `; its triggers or conflict clauses have taken ${read - inserted} more` : '';
-  say(terminal, `loaded ${counted(inserted, 'row')} into ${options.table}${ignored}`);
+  const removed =
+    replaced > 0
+      ? `; ON CONFLICT REPLACE removed ${counted(replaced, 'row')}, so the table grew by ${inserted - replaced}`
+      : '';
+  say(terminal, `loaded ${counted(inserted, 'row')} into ${options.table}${ignored}${removed}`);
 }
 
 function refuseContradictions({ decimal, delimiter, quote, thousands }: TableOptions): void {
   if (decimal !== undefined && decimal === thousands) {
     throw new UsageError('--decimal and --thousands must be different marks');
   }
-  if (quote !== undefined && quote === delimiter) {
+  if (quote !== undefined && quote !== 'none' && quote === delimiter) {
     throw new UsageError('--delimiter and --quote must be different characters');
   }
 }
+
+/** `replaced` counts the rows, old or new, that gave way to a later row with the same key. */
+type LoadCounts = RowInserter['counts'] & { readonly replaced: number };
 
 /** The attempts to load one file. */
 class TableLoad {
@@ -142,7 +150,7 @@ class TableLoad {
   }
 
   /** Most files are read once, because their first rows tell the types. The result is always that of a look at all rows. */
-  async run(): Promise<RowInserter['counts']> {
+  async run(): Promise<LoadCounts> {
     for (const extent of ['sample', 'all'] as const) {
       try {
         this.table = undefined;
@@ -169,7 +177,7 @@ class TableLoad {
   }
 
   /** @param suspects the attempt before has failed at one of these rows. This attempt only looks which, and commits nothing */
-  async #load(table: FileTable, suspects: RefusedRows | undefined): Promise<RowInserter['counts']> {
+  async #load(table: FileTable, suspects: RefusedRows | undefined): Promise<LoadCounts> {
     const columns = table.columns.map(({ name }) => ({
       name,
       hasDefault: this.#existing?.find(name)?.hasDefault === true,
@@ -187,7 +195,12 @@ class TableLoad {
       const keys = await ForeignKeys.of(this.#connection, this.#options.table, this.#signal);
       // A row may refer to a later row of the same file.
       if (keys.refersToItself) await this.#exec('PRAGMA defer_foreign_keys=ON');
+      const count = (): Promise<number | undefined> =>
+        countIfReplacing(this.#connection, this.#options.table, this.#signal);
+      const before = this.#existing && (await count());
       await insertAll(table, inserter, suspects);
+      const replaced =
+        before === undefined ? 0 : before + inserter.counts.inserted - ((await count()) ?? 0);
       // Releasing a savepoint checks no keys, so the import has to look for itself.
       if (keys.refersToItself && transaction === savepoint)
         await keys.check(table, this.#source.name);
@@ -197,7 +210,7 @@ class TableLoad {
         if (isViolation) await keys.check(table, this.#source.name);
         throw error;
       });
-      return inserter.counts;
+      return { ...inserter.counts, replaced };
     } catch (error) {
       // The failure may have ended the transaction or the connection already.
       const isUndone = await this.#connection.exec(transaction.undo, []).then(

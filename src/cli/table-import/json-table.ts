@@ -4,7 +4,7 @@ import type { Value } from '../../protocol/values.ts';
 import { DeclaredColumn } from './declared-column.ts';
 import { distinctNames, type ExistingTable } from './existing-table.ts';
 import { type JsonRecord, jsonRecords } from './json-records.ts';
-import { type ColumnType, fits, integerOf, ValueKinds } from './numbers.ts';
+import { type ColumnType, decimalValue, type Expectation, fits, ValueKinds } from './numbers.ts';
 import type { SourceText } from './source-text.ts';
 import {
   badLine,
@@ -18,6 +18,7 @@ import {
   type TableOptions,
   textValue,
 } from './table.ts';
+import { roundingWarnings, Tally } from './tally.ts';
 
 /** SQLite's limit. Objects whose keys are data would otherwise fill the memory. */
 const maxColumns = 2000;
@@ -30,6 +31,15 @@ const declaredTypes: Readonly<Record<ColumnType, string>> = {
   mixed: '',
   empty: '',
 };
+
+/** Where the values of a key go. */
+interface Place {
+  /** Is -1 for a generated column. */
+  readonly column: number;
+  readonly type: ColumnType;
+  readonly declared: DeclaredColumn | undefined;
+  readonly rounded: Tally;
+}
 
 /**
  * Reads JSON or JSON Lines as a table: each object is a row, and each key a column.
@@ -62,7 +72,7 @@ export async function jsonTable(
             throw badLine(source.name, lineOf(row), `more than ${maxColumns} different keys`);
           kinds.set(key, new ValueKinds());
         }
-        kinds.get(key)?.add(valueOfMember(member) ?? { type: 'null' });
+        kinds.get(key)?.add(valueOfMember(member, 'nothing') ?? { type: 'null' });
         if (typeof member === 'string') declared.get(key)?.learn(member);
       }
     }
@@ -73,12 +83,13 @@ export async function jsonTable(
   if (first !== undefined && count === 1 && mayBeWrapped) refuseWrapper(source.name, first);
   if (kinds.size === 0 && existing === undefined)
     throw new UsageError(`${source.name} has no rows with keys`);
-  for (const column of declared.values()) column.decide(isSample);
+  for (const column of declared.values()) column.decide(source.name, 'json', isSample);
   const keys = [...kinds.keys()];
   // The keys "id" and "ID" may mean the same column of an existing table.
   const names = existing ? keys.map((key) => existing.find(key)?.name ?? key) : distinctNames(keys);
+  const loaded = [...new Set(names)].filter((name) => !existing?.find(name)?.isGenerated);
   const columns =
-    existing && keys.length === 0 ? existing.columns.map(({ name }) => name) : [...new Set(names)];
+    existing && loaded.length === 0 ? existing.columns.map(({ name }) => name) : loaded;
   const types = [...kinds.values()].map(({ type }) => (existing ? 'mixed' : type));
   const places = new Map(
     keys.map((key, i) => [
@@ -87,15 +98,21 @@ export async function jsonTable(
         column: columns.indexOf(names[i] ?? ''),
         type: types[i] ?? 'mixed',
         declared: declared.get(key),
+        rounded: new Tally(),
       },
     ]),
   );
   return {
     columns: columns.map((name, i) => ({ name, type: declaredTypes[types[i] ?? 'mixed'] })),
     findings: ['JSON', ...[...declared.values()].flatMap((column) => column.findings)],
-    report: () => [...declared.values()].flatMap((column) => column.warnings),
+    report: () => [
+      ...(existing?.generatedWarnings(names) ?? []),
+      ...[...declared.values()].flatMap((column) => column.warnings),
+      ...[...places].flatMap(([key, { rounded }]) => roundingWarnings(key, rounded)),
+    ],
     async *chunks() {
       for (const column of declared.values()) column.reset();
+      for (const { rounded } of places.values()) rounded.reset();
       for await (const chunk of jsonRecords(source)) yield valuesOf(chunk, places, source.name);
     },
   };
@@ -114,20 +131,19 @@ function refuseWrapper(file: string, record: JsonRecord): void {
 
 function valuesOf(
   { lineOf, rows }: Chunk<JsonRecord>,
-  places: ReadonlyMap<
-    string,
-    { column: number; type: ColumnType; declared: DeclaredColumn | undefined }
-  >,
+  places: ReadonlyMap<string, Place>,
   file: string,
 ): Chunk<Row> {
   const valuesIn = (record: JsonRecord, row: number): Row => {
     const values: (Value | undefined)[] = [];
     for (const key of Object.keys(record)) {
       const place = places.get(key);
+      if (place?.column === -1) continue;
       const member = record[key];
       // SQLite would round a number that it converts to text.
       const isDigits = member instanceof LosslessNumber && place?.declared?.kind === 'text';
-      const value = isDigits ? textValue(member.value) : valueOfMember(member);
+      const expectation = place?.declared?.expectation ?? 'nothing';
+      const value = isDigits ? textValue(member.value) : valueOfMember(member, expectation);
       if (value === undefined) {
         throw badLine(
           file,
@@ -142,6 +158,7 @@ function valuesOf(
           lineOf(row),
           `the column ${shown(key)} is there twice, the second time with ${written(member)}`,
         );
+      if ('isRounded' in value) place.rounded.add(written(member), lineOf(row));
       values[place.column] = place.declared?.fit(value, lineOf(row)) ?? value;
     }
     return values;
@@ -156,7 +173,7 @@ function written(member: unknown): string {
 }
 
 /** Objects and arrays become JSON texts, and integers beyond 64 bits their digits. Undefined: SQLite cannot hold the value. */
-function valueOfMember(member: unknown): Value | undefined {
+function valueOfMember(member: unknown, expectation: Expectation): Value | undefined {
   if (member === null) return { type: 'null' };
   if (typeof member === 'boolean') return { type: 'integer', value: member ? 1n : 0n };
   if (typeof member === 'string') {
@@ -164,11 +181,10 @@ function valueOfMember(member: unknown): Value | undefined {
     return textValue(member);
   }
   if (!(member instanceof LosslessNumber)) return { type: 'text', value: stringify(member) ?? '' };
-  if (!/[.e]/i.test(member.value))
-    return integerOf(member.value) ?? { type: 'text', value: member.value };
-  const value = Number(member.value);
+  const number = decimalValue(member.value, expectation);
+  if (number !== undefined) return number;
+  if (!/[.e]/i.test(member.value)) return { type: 'text', value: member.value };
   // The output formats write infinity as 9e999.
-  return Number.isFinite(value) || /^-?9(\.0)?e\+?999$/.test(member.value)
-    ? { type: 'float', value }
-    : undefined;
+  const isInfinity = /^-?9(\.0)?e\+?999$/.test(member.value);
+  return isInfinity ? { type: 'float', value: Number(member.value) } : undefined;
 }

@@ -19,9 +19,10 @@ export function tableOptions(): Option[] {
       .choices(tableFormats)
       .argParser(parserOf(choice(tableFormats))),
     new Option('--encoding <NAME>', 'like utf-8, utf-16le or windows-1250'),
-    new Option('--delimiter <CHARACTER>', 'what separates the cells, like ";" or tab').argParser(
-      parseDelimiter,
-    ),
+    new Option(
+      '--delimiter <CHARACTER>',
+      'what separates the cells, like ";", tab or none',
+    ).argParser(parseDelimiter),
     new Option('--quote <CHARACTER>', 'what encloses a cell, or "none"').argParser(parseQuote),
     new Option('--spaced', 'drop the space after each delimiter'),
     new Option('--no-spaced', 'a space after a delimiter is part of the cell'),
@@ -65,7 +66,8 @@ function parseThousands(text: string): ThousandsMark {
 }
 
 function parseDelimiter(text: string): string {
+  if (text === 'none') return text;
   const delimiter = Object.hasOwn(namedDelimiters, text) ? namedDelimiters[text] : text;
   if (delimiter !== undefined && /^[^"\r\n\ufeff]$/u.test(delimiter)) return delimiter;
-  throw new InvalidArgumentError('It must be one character other than a quote, or tab.');
+  throw new InvalidArgumentError('It must be one character other than a quote, or tab or none.');
 }

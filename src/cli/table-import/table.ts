@@ -19,6 +19,7 @@ export interface TableOptions {
   readonly table: string;
   readonly format?: (typeof tableFormats)[number] | undefined;
   readonly encoding?: string | undefined;
+  /** One character, or `none`. */
   readonly delimiter?: string | undefined;
   /** One character, or `none`. */
   readonly quote?: string | undefined;

@@ -33,23 +33,32 @@ function randomFile(random) {
   const grouped = (digits) =>
     thousands === 'none' ? digits : digits.replace(/\B(?=(\d{3})+$)/g, thousands);
   const texts = quoting === 'none' ? [...words, '"Open', '"Open'] : [...words, ...breaks];
+  const negative = pick(['-#', '-#', '(#)', '#-']);
+  const signed = (isNegative, amount) => (isNegative ? negative.replace('#', amount) : amount);
+  // Below a million, no integer shows by itself which mark separates the thousands.
+  const maxDigits = pick([5, 8]);
   const kinds = {
-    integer: () => {
-      const value = BigInt(random.int(-(10 ** 3), 10 ** random.int(1, 8)));
-      return [value, grouped(String(value))];
+    integer: (row) => {
+      const size = random.int(1, 10 ** random.int(1, maxDigits));
+      // A column of nothing but (1) and (2) stays TEXT, as the manual says.
+      const isNegative = row > 0 && chance(30);
+      return [BigInt(isNegative ? -size : size), signed(isNegative, grouped(String(size)))];
     },
     real: () => {
       const [whole, cents] = [random.int(0, 10 ** random.int(1, 7)), random.int(10, 99)];
-      return [Number(`${whole}.${cents}`), `${grouped(String(whole))}${decimal}${cents}`];
+      const isNegative = chance(30);
+      const amount = `${grouped(String(whole))}${decimal}${cents}`;
+      return [Number(`${isNegative ? '-' : ''}${whole}.${cents}`), signed(isNegative, amount)];
     },
     text: () => Array(2).fill(`${pick(texts)}${pick(['', ' x'])}`),
     date: () => Array(2).fill(`${random.int(10, 28)}.01.2026`),
   };
-  const types = Array.from({ length: random.int(3, 6) }, () => pick(Object.keys(kinds)));
+  const choices = pick([Object.keys(kinds), Object.keys(kinds), ['text', 'integer']]);
+  const types = Array.from({ length: random.int(3, 6) }, () => pick(choices));
   const names = types.map((type, i) => `${type} ${'abcdef'[i]}`);
   const cells = Array.from({ length: chance(2) ? 2500 : random.int(2, 12) }, (_, row) =>
     types.map((type, i) => {
-      if (row < 2 || i === 0 || !chance(10)) return kinds[type]();
+      if (row < 2 || i === 0 || !chance(10)) return kinds[type](row);
       return [type === 'integer' || type === 'real' ? null : '', ''];
     }),
   );
@@ -62,7 +71,12 @@ function randomFile(random) {
       .map(field)
       .join(delimiter + (spaced ? ' ' : ''));
   const above = chance(50) ? some(12, () => pick(titles)) : [];
-  const below = chance(40) ? [[], pick(footers)] : [];
+  const wideFooter = [
+    ['Exported by', 'Date', ...types.map((_, i) => `Filter ${'abcdef'[i]}`)],
+    ['admin', '2026-01-01', ...types.map(() => 'none')],
+  ];
+  const hasWideFooter = !isPadded && chance(20);
+  const below = hasWideFooter ? [[], ...wideFooter] : chance(40) ? [[], pick(footers)] : [];
   const body = cells.flatMap((row, i) => [
     ...(i > 0 && chance(3) ? [[]] : []),
     row.map(([, text]) => text),
@@ -86,7 +100,8 @@ function randomFile(random) {
   // Without any other sign of the notation, 12.500 has a decimal point, as the manual says.
   const written = cells.flatMap((row) => row.filter(([value]) => typeof value !== 'string'));
   const lacksEvidence = thousands === '.' && !written.some(([, cell]) => /,|\..*\./.test(cell));
-  return { bytes, flags, names, rows, text, given: lacksEvidence ? { thousands } : {} };
+  const given = lacksEvidence ? { thousands } : {};
+  return { bytes, flags, given, hasWideFooter, names, rows, text };
 }
 
 t.test(
@@ -94,12 +109,16 @@ t.test(
   async (t) => {
     const first = numberSetting('DIALECT_SEED', 1);
     const count = numberSetting('DIALECT_SEEDS', { short: 150, full: 600 });
-    let unaided = 0;
+    let [ordinary, unaided] = [0, 0];
     for (let seed = first; seed < first + count; seed++) {
-      const { bytes, flags, given, names, rows, text } = randomFile(seededRandom(seed));
+      const { bytes, flags, given, hasWideFooter, names, rows, text } = randomFile(
+        seededRandom(seed),
+      );
       let options = given;
       let result = await load(bytes, options);
-      if (result.error === undefined) unaided++;
+      // A wider footer could be a second table, so a question is the right answer to it.
+      if (!hasWideFooter) ordinary++;
+      if (!hasWideFooter && result.error === undefined) unaided++;
       while (result.error !== undefined) {
         const named = result.error.match(/--[a-z-]+/g) ?? [];
         const more = Object.assign({ ...options }, ...named.map((flag) => flags[flag]));
@@ -114,6 +133,6 @@ t.test(
         t.fail(`DIALECT_SEED=${seed}: ${shown}`, { diagnostic: false });
       }
     }
-    t.ok(unaided > 0.75 * count, `${unaided} of ${count} files needed no flag`);
+    t.ok(unaided > 0.75 * ordinary, `${unaided} of ${ordinary} files needed no flag`);
   },
 );

@@ -122,6 +122,118 @@ t.test(
   },
 );
 
+t.test('the sign of a number is no evidence for its decimal mark', async (t) => {
+  for (const amount of ['-1,250', '(1,250)', '1,250-', '+1,250']) {
+    const file = `n,a\nx,"${amount}"\ny,950\nz,"12,500"\n`;
+    const rows = `x|${amount.startsWith('+') ? 1250 : -1250} / y|950 / z|12500`;
+    t.match(await rowsOf(file), /--decimal/, amount);
+    t.equal(await rowsOf(file, { thousands: ',' }), rows);
+    t.equal(await rowsOf(file, { decimal: '.' }), rows);
+  }
+  t.match(await rowsOf('id;a\n1;1.250-\n2;950\n3;12.500\n'), /--decimal/);
+  t.equal(await rowsOf('id;a\n1;1.250-\n2;1.250.000\n'), '1|-1250 / 2|1250000');
+  t.match(await load('a\n(125)\n950\n'), {
+    rows: [[-125n], [950n]],
+    said: /read as negative: 1 value, first "\(125\)" in line 2/,
+  });
+  t.match(await load('a\n(1)\n(2)\n'), { rows: [['(1)'], ['(2)']], said: /a has only cells like/ });
+  t.equal((await load(`a\n${numbered(20_000, () => '(1)')}5\n`)).rows[0][0], -1n);
+  t.equal(await rowsOf('a\n1995-\n', {}, 'CREATE TABLE t(a DATE)'), '1995-');
+});
+
+t.test('a number keeps its digits, or a warning says that it was rounded', async (t) => {
+  for (const wrap of [(n) => `v\n${n}\n`, (n) => `{"v":${n}}`, (n) => `{"v":"${n}"}`]) {
+    const into = (type, number) => load(wrap(number), {}, `CREATE TABLE t(v ${type})`);
+    for (const [number, value] of [
+      ['1234567890123456789.00', 1234567890123456789n],
+      ['1234567890123456800.0', 1234567890123456800n],
+      ['-9.007199254740993e15', -9007199254740993n],
+    ]) {
+      t.strictSame((await into('INTEGER', number)).rows, [[value]], wrap(number));
+    }
+    const warning = /1 value, first "?12345678901234567.89"? in line/;
+    t.match((await into('DECIMAL(38,2)', '12345678901234567.89')).said, warning);
+    t.match((await into('INTEGER', '1e30')).said, /does not fit/);
+    for (const number of ['0.30000000000000004', '1.000000000000000056e-01', '1.2345e+18']) {
+      t.notMatch((await into('REAL', number)).said, /1 value/, wrap(number));
+    }
+  }
+  t.strictSame((await load('v\n9007199254740993.0\n')).rows, [[9007199254740993n]]);
+  t.match((await load('v\n12345678901234567.89\n')).said, /rounded 1 value/);
+});
+
+t.test('a table is never skipped as the title or the footer of another', async (t) => {
+  const footer = 'Exported by,Date,Filter\nadmin,2026-01-01,none\n';
+  for (const count of [4, 500]) {
+    const people = `Name,City\n${numbered(count, (i) => `Person ${i},City ${i}`)}\n`;
+    const question = new RegExp(`--skip 0 or --skip ${count + 2}`);
+    t.match(await rowsOf(people + footer), question);
+    t.match(await rowsOf(people.replaceAll('\n', ',\n') + footer), question);
+    t.match(await rowsOf(people.replace(/,.*/g, '') + footer), question);
+    t.equal((await load(people + footer, { skip: 0 })).rows.length, count);
+  }
+  t.match(await rowsOf('name,city\nAnn,Rome\nBob,Oslo\n\nCy,Bern,CH\nDi,Graz,AT\n'), /--skip 0 or/);
+  t.match(await rowsOf(`a,b,c\nx,y,z\n\n${numbered(50, (i) => `p${i},q`)}`), /--skip-footer 50/);
+});
+
+t.test('a row is not taken for the header below a header with one name', async (t) => {
+  const sparse = 'name,,\nAnn,Rome,x\nBob,Oslo,y\n';
+  t.match(await rowsOf(sparse), /--skip 0 or --skip 1/);
+  t.equal(await rowsOf(sparse, { skip: 0 }), 'Ann|Rome|x / Bob|Oslo|y');
+  for (const [file, rows] of [
+    [
+      'name\nSmith, John\nDoe, Jane\n"a\nb"\nFox, Al\nLi, Bo\n',
+      'Smith, John / Doe, Jane / a\nb / Fox, Al / Li, Bo',
+    ],
+    ['Betrag\r\n1,50\r\n2,75\r\n3,10\r\n', '1.5 / 2.75 / 3.1'],
+  ]) {
+    t.match(await rowsOf(file), /--skip 0 --delimiter none or --skip 1/);
+    t.match(await rowsOf(file, { skip: 0 }), /--delimiter none/);
+    t.equal(await rowsOf(file, { delimiter: 'none' }), rows);
+  }
+});
+
+t.test('hexadecimal blobs are never read as base64', async (t) => {
+  const bytes = async (content, options = {}) =>
+    (await load(content, options, 'CREATE TABLE t(b BLOB)')).error ??
+    (await select('SELECT quote(b) FROM t')).join();
+  for (const text of ['0xDEADBEEF00', "X'deadbeef00'", '\\xdeadbeef00', '\\\\xdeadbeef00']) {
+    t.equal(await bytes(`b\n${text}\n`), "X'DEADBEEF00'", text);
+    t.equal(await bytes(`b\n${text}\n`, { blobs: 'hex' }), "X'DEADBEEF00'", text);
+  }
+  for (const file of ['b\nDEADBEEF\n', '{"b":"0xDEADBEEF00"}', '{"b":"00112233deadbeef"}']) {
+    t.match(await bytes(file), /--blobs hex/, file);
+  }
+  t.equal(await bytes('b\n0xAB\n', { blobs: 'base64' }), "X'D31001'");
+});
+
+t.test('the values of a generated column are computed, not loaded', async (t) => {
+  const schema = 'CREATE TABLE t(v INTEGER, g INTEGER AS (2 * v), s AS (v + 1) STORED, w)';
+  for (const [file, options] of [
+    ['v,g,s,w\n2,x,0,7\n', {}],
+    ['2,4,3,7\n', { header: false }],
+    ['{"v":2,"g":4,"s":3,"w":7}', {}],
+  ]) {
+    t.match(await load(file, options, schema), {
+      rows: [[2n, 4n, 3n, 7n]],
+      said: /g is a generated column/,
+    });
+  }
+});
+
+t.test('empty columns, leading spaces and replaced rows are what the report says', async (t) => {
+  t.strictSame((await load('a,b\n1,,\n2,,\n')).rows, [
+    [1n, ''],
+    [2n, ''],
+  ]);
+  t.equal(await rowsOf('a, b\nx, y\n', {}, 'CREATE TABLE t(a, " b")'), 'x| y');
+  const replacing = 'CREATE TABLE t(id PRIMARY KEY ON CONFLICT REPLACE, v)';
+  t.match(
+    (await load('id,v\n1,a\n1,b\n2,c\n', {}, replacing)).said,
+    /ON CONFLICT REPLACE removed 1 row, so the table grew by 2/,
+  );
+});
+
 t.test('an error in JSON names the key and the value', async (t) => {
   t.match(
     await rowsOf('{"id":1}\n{"id":"x"}', {}, 'CREATE TABLE t(id INTEGER PRIMARY KEY)'),

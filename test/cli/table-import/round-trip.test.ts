@@ -46,7 +46,14 @@ function randomTable(random) {
     DATE: () => ({ type: 'text', value: `2026-01-${random.int(10, 28)}` }),
   };
   const types = Array.from({ length: random.int(1, 4) }, () => pick(Object.keys(makers)));
-  const names = types.map((_, i) => `"${pick(['c', 'a b', 'a,b', 'a;b', 'q""', '20'])}${i}"`);
+  const [before, after] = pick([
+    ['', ''],
+    [' ', ''],
+    ["'", "'"],
+  ]);
+  const names = types.map(
+    (_, i) => `"${before}${pick(['c', 'a b', 'a,b', 'a;b', 'q""', '20'])}${i}${after}"`,
+  );
   const rows = Array.from({ length: random.int(0, 8) }, () =>
     types.map((type) => (random.int(0, 3) === 0 ? { type: 'null' } : makers[type]())),
   );
