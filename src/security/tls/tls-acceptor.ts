@@ -32,12 +32,28 @@ const HANDSHAKE_TIMEOUT_MS = 20_000;
 /** Timers do not follow the wall clock when it is set, so expiry is also checked at this interval. */
 const EXPIRY_CHECK_MS = 1000;
 
+/** The certificates that a client has sent in a full handshake. Its own comes first. */
+type Chain = readonly X509Certificate[];
+
 /** Why a client is trusted, and for how long. */
 interface Trust {
-  /** Its own certificate comes first. */
-  readonly presented: readonly X509Certificate[];
-  /** The earliest expiry on the path to the root, in milliseconds since 1970. */
+  /** A resumed session has several if it is unknown which was its own. Then all must be valid. */
+  readonly chains: readonly Chain[];
+  /** The earliest expiry on the paths to the roots, in milliseconds since 1970. */
   readonly untilMs: number;
+}
+
+/**
+ * One set of ticket keys, and the clients that may hold a ticket for it. A ticket carries only the
+ * leaf certificate, and OpenSSL verifies nothing when it resumes a session. So the keys are
+ * replaced as soon as one leaf has come with two different chains.
+ */
+interface Tickets {
+  readonly context: SecureContext;
+  /** The CAs that `context` trusts. */
+  readonly ca: string;
+  /** By the fingerprint of the leaf. */
+  readonly holders: Map<string, Trust>;
 }
 
 /**
@@ -47,23 +63,18 @@ interface Trust {
  */
 export class TlsAcceptor {
   #credentials: TlsCredentials;
-  #context: SecureContext;
+  #tickets: Tickets;
   #authorities: readonly X509Certificate[];
   /** Connections of clients with an accepted certificate. */
   readonly #open = new Map<TLSSocket, Trust>();
-  /**
-   * The clients that may hold a session ticket of `#context`, by fingerprint. A ticket carries only
-   * the leaf certificate, and OpenSSL verifies nothing when it resumes a session.
-   */
-  readonly #resumable = new Map<string, Trust>();
-  /** Nothing in `#open` or `#resumable` expires before this time. */
+  /** Nothing in `#open` or `#tickets` expires before this time. */
   #nextExpiryMs = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
   /** @throws Error of OpenSSL */
   constructor(credentials: TlsCredentials) {
     this.#credentials = credentials;
-    this.#context = contextOf(credentials);
+    this.#tickets = newTickets(credentials);
     this.#authorities = authoritiesOf(credentials);
   }
 
@@ -74,8 +85,8 @@ export class TlsAcceptor {
     this.#authorities = authoritiesOf(credentials);
     this.#revokeTickets();
     if (!hasOtherAuthorities) return;
-    for (const [socket, { presented }] of this.#open) {
-      this.#open.set(socket, this.#trustIn(presented) ?? { presented, untilMs: 0 });
+    for (const [socket, { chains }] of this.#open) {
+      this.#open.set(socket, this.#trustIn(chains) ?? { chains, untilMs: 0 });
     }
   }
 
@@ -86,14 +97,15 @@ export class TlsAcceptor {
   closeOutdated(isWelcome: (name: string) => boolean = () => true): number {
     const now = Date.now();
     let closed = 0;
-    for (const [socket, { presented, untilMs }] of this.#open) {
-      if (now < untilMs && isWelcome(commonNameIn(presented[0]?.subject ?? ''))) continue;
+    for (const [socket, { chains, untilMs }] of this.#open) {
+      if (now < untilMs && isWelcome(commonNameIn(chains[0]?.[0]?.subject ?? ''))) continue;
       this.#open.delete(socket);
       socket.destroy();
       closed++;
     }
-    if ([...this.#resumable.values()].some(({ untilMs }) => untilMs <= now)) this.#revokeTickets();
-    this.#nextExpiryMs = [...this.#open.values(), ...this.#resumable.values()].reduce(
+    const holders = [...this.#tickets.holders.values()];
+    if (holders.some(({ untilMs }) => untilMs <= now)) this.#revokeTickets();
+    this.#nextExpiryMs = [...this.#open.values(), ...this.#tickets.holders.values()].reduce(
       (earliest, { untilMs }) => Math.min(earliest, untilMs),
       Number.POSITIVE_INFINITY,
     );
@@ -111,36 +123,30 @@ export class TlsAcceptor {
     failed: (error: Error) => void,
   ): TLSSocket {
     if (Date.now() >= this.#nextExpiryMs) this.closeOutdated();
+    const tickets = this.#tickets;
     const secure = new TLSSocket(socket, {
       isServer: true,
-      secureContext: this.#context,
+      secureContext: tickets.context,
       requestCert: true,
       rejectUnauthorized: false,
       ALPNProtocols: [peerProtocol, 'http/1.1'],
     });
-    const authorities = this.#credentials.ca;
-    return shakeHands(secure, () => secured(secure, this.#identify(secure, authorities)), failed);
+    return shakeHands(secure, () => secured(secure, this.#identify(secure, tickets)), failed);
   }
 
-  /** @param verifiedBy the CAs that were trusted when the handshake began */
-  #identify(socket: TLSSocket, verifiedBy: string): TlsClient {
+  /** @param tickets those of the time when the handshake began */
+  #identify(socket: TLSSocket, tickets: Tickets): TlsClient {
     const problem = problemOf(socket);
     // Node hands out the presented chain only with the first call.
     const leaf = socket.getPeerX509Certificate();
     if (leaf === undefined || problem !== undefined) {
       return { certificate: undefined, problem: problem ?? noCertificate };
     }
-    const remembered = this.#resumable.get(leaf.fingerprint256);
-    const isResumed = socket.isSessionReused();
-    const presented = presentedChain(leaf);
-    let trust = (isResumed ? remembered : undefined) ?? this.#trustIn(presented);
-    // OpenSSL has the last word on a chain that it has just verified against today's CAs.
-    if (!isResumed && verifiedBy === this.#credentials.ca) {
-      trust ??= { presented, untilMs: earliestExpiry([leaf]) };
-    }
+    const trust = socket.isSessionReused()
+      ? this.#resume(leaf, tickets)
+      : this.#admit(leaf, tickets);
     if (trust === undefined) return { certificate: undefined, problem: untrusted };
     if (Date.now() >= trust.untilMs) return { certificate: undefined, problem: expired };
-    if (trust.untilMs > (remembered?.untilMs ?? 0)) this.#resumable.set(leaf.fingerprint256, trust);
     this.#open.set(socket, trust);
     socket.once('close', () => this.#open.delete(socket));
     if (trust.untilMs < this.#nextExpiryMs) {
@@ -158,16 +164,43 @@ export class TlsAcceptor {
     };
   }
 
-  /** Undefined: the chain leads to none of the trusted roots. */
-  #trustIn(presented: readonly X509Certificate[]): Trust | undefined {
-    const path = trustPath(presented, this.#authorities);
-    return path && { presented, untilMs: earliestExpiry(path) };
+  /** The trust in a client whose chain OpenSSL has just verified, and which now has a ticket. */
+  #admit(leaf: X509Certificate, tickets: Tickets): Trust | undefined {
+    const chain = presentedChain(leaf);
+    let trust = this.#trustIn([chain]);
+    // OpenSSL has the last word on a chain that it has verified against today's CAs.
+    if (trust === undefined && tickets.ca === this.#credentials.ca) {
+      const usable = chain.filter((one) => one === leaf || earliestExpiry([one]) > Date.now());
+      trust = { chains: [chain], untilMs: earliestExpiry(usable) };
+    }
+    const known = tickets.holders.get(leaf.fingerprint256);
+    if (known?.chains.some((other) => isSameChain(chain, other))) return trust;
+    // Handshakes that are under way can still resume with these keys, and get the worst chain.
+    const chains = [...(known?.chains ?? []), chain];
+    const untilMs = Math.min(trust?.untilMs ?? 0, known?.untilMs ?? Number.POSITIVE_INFINITY);
+    tickets.holders.set(leaf.fingerprint256, { chains, untilMs });
+    const isUseless = chains.length > 1 || untilMs <= Date.now();
+    if (isUseless && tickets === this.#tickets) this.#revokeTickets();
+    return trust;
   }
 
-  /** A new context has new ticket keys, so every client falls back to a full handshake. */
+  /** The trust that the full handshake of a resumed session has earned. */
+  #resume(leaf: X509Certificate, { ca, holders }: Tickets): Trust | undefined {
+    const known = holders.get(leaf.fingerprint256);
+    if (known !== undefined && ca === this.#credentials.ca) return known;
+    return this.#trustIn(known?.chains ?? [[leaf]]);
+  }
+
+  /** Undefined: a chain leads to none of the trusted roots. */
+  #trustIn(chains: readonly Chain[]): Trust | undefined {
+    const paths = chains.map((chain) => trustPath(chain, this.#authorities));
+    if (!paths.every((path) => path !== undefined)) return undefined;
+    return { chains, untilMs: earliestExpiry(paths.flat()) };
+  }
+
+  /** With new ticket keys, every client falls back to a full handshake. */
   #revokeTickets(): void {
-    this.#context = contextOf(this.#credentials);
-    this.#resumable.clear();
+    this.#tickets = newTickets(this.#credentials);
   }
 
   #watchExpiry(): void {
@@ -204,13 +237,21 @@ export function shakeHands(
   return secure;
 }
 
-function contextOf(credentials: TlsCredentials): SecureContext {
+function newTickets(credentials: TlsCredentials): Tickets {
   // Clients may resume a session only in the context in which it began.
-  return createSecureContext({
+  const context = createSecureContext({
     ...credentials,
     minVersion: 'TLSv1.2',
     sessionIdContext: 'dqlited',
   });
+  return { context, ca: credentials.ca, holders: new Map() };
+}
+
+function isSameChain(one: Chain, other: Chain): boolean {
+  return (
+    one.length === other.length &&
+    one.every(({ fingerprint256 }, i) => fingerprint256 === other[i]?.fingerprint256)
+  );
 }
 
 const expired = 'has a certificate that has expired';

@@ -1,7 +1,7 @@
 import type { X509Certificate } from 'node:crypto';
 
-/** OpenSSL's own limit is far higher, but no real CA nests this deep. */
-const MAX_PATH_LENGTH = 16;
+/** Bounds the search for a path. No real client sends this many certificates. */
+const MAX_PRESENTED = 32;
 
 /** The certificate of a peer, followed by the others that it sent in its handshake. */
 export function presentedChain(leaf: X509Certificate): X509Certificate[] {
@@ -15,10 +15,10 @@ export function presentedChain(leaf: X509Certificate): X509Certificate[] {
 
 /**
  * The path from the first certificate of `presented` to a trusted root, or undefined if there is
- * none. Node.js does not expose the chain that OpenSSL verified, so this retraces it by the same
- * rules: every step is a signature, trusted issuers come before presented ones, and the path ends
- * at a self-signed certificate in `authorities`. A certificate that the peer merely sends along
- * therefore counts for nothing.
+ * none. Node.js does not expose the chain that OpenSSL verified, so this retraces it: every step is
+ * a signature, and the path ends at a self-signed certificate in `authorities`. Of several paths,
+ * as with a cross-signed CA, the one that lasts longest counts. A certificate that the peer merely
+ * sends along counts for nothing.
  *
  * It does not replace the handshake's verification, which also checks purposes and constraints.
  */
@@ -26,9 +26,7 @@ export function trustPath(
   presented: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
 ): X509Certificate[] | undefined {
-  const path = issuersOf(presented, authorities);
-  const last = path.at(-1);
-  return last !== undefined && isRoot(last, authorities) ? path : undefined;
+  return bestPath(presented, authorities, (last) => isRoot(last, authorities));
 }
 
 /** Whether one of `authorities`, be it a root or not, is on the path of the first certificate. */
@@ -36,29 +34,30 @@ export function reachesAuthority(
   presented: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
 ): boolean {
-  return issuersOf(presented, authorities).some((one) => isAmong(one, authorities));
+  return bestPath(presented, authorities, (last) => isAmong(last, authorities)) !== undefined;
 }
 
-/** The first certificate, its issuer and so on, up to a trusted root or as far as they are known. */
-function issuersOf(
+/** Always extends the path that expires last, so the first one that reaches an end is the best. */
+function bestPath(
   presented: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
-): X509Certificate[] {
-  const issuers = [...latestFirst(authorities), ...latestFirst(presented.filter(({ ca }) => ca))];
-  const path: X509Certificate[] = [];
-  let next = presented[0];
-  while (next !== undefined && path.length < MAX_PATH_LENGTH) {
-    const certificate: X509Certificate = next;
-    path.push(certificate);
-    if (isRoot(certificate, authorities)) break;
-    next = issuers.find(
-      (issuer) =>
-        !isAmong(issuer, path) &&
-        certificate.checkIssued(issuer) &&
-        certificate.verify(issuer.publicKey),
-    );
+  isEnd: (certificate: X509Certificate) => boolean,
+): X509Certificate[] | undefined {
+  const intermediates = presented.slice(1, MAX_PRESENTED).filter(({ ca }) => ca);
+  const unreached = new Set([...latestFirst(authorities), ...latestFirst(intermediates)]);
+  const paths = [presented.slice(0, 1)];
+  for (let path = paths.shift(); path !== undefined; path = paths.shift()) {
+    const last = path.at(-1);
+    if (last === undefined) break;
+    if (isEnd(last)) return path;
+    for (const issuer of unreached) {
+      if (!last.checkIssued(issuer) || !last.verify(issuer.publicKey)) continue;
+      unreached.delete(issuer);
+      paths.push([...path, issuer]);
+    }
+    paths.sort((a, b) => earliestExpiry(b) - earliestExpiry(a));
   }
-  return path;
+  return undefined;
 }
 
 function isRoot(certificate: X509Certificate, authorities: readonly X509Certificate[]): boolean {
