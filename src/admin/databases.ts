@@ -64,6 +64,8 @@ export class Databases {
   async drop(name: string): Promise<void> {
     await this.#checkExists(name);
     await LockedDatabase.with(this.#leader, name, async (locked) => {
+      // Another client may have dropped it while this one waited for the lock.
+      await this.#checkExists(name);
       await locked.markDeleted();
       await locked.commit();
     });
@@ -125,6 +127,7 @@ export class Databases {
       let isCommitting = false;
       try {
         await LockedDatabase.with(this.#leader, from, async (locked) => {
+          await this.#checkExists(from);
           content = await this.#copy(from, to, onProgress);
           await this.#copySettings(from, to);
           await locked.markDeleted();

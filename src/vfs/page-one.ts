@@ -181,3 +181,11 @@ export function* freePages(
     yield listed;
   }
 }
+
+/** The offsets of the schema cookie, `user_version` and `application_id`. */
+const ownFieldsAt = [schemaCookieAt, 60, 68];
+
+/** Whether this page 1 is as SQLite makes it for a new database, before any statement writes. */
+export function isUntouched(pageOne: Uint8Array): boolean {
+  return ownFieldsAt.every((at) => word(pageOne, at) === 0);
+}

@@ -332,6 +332,23 @@ t.test('a database that was never written can be dumped', async (t) => {
   t.equal(files[0]?.content.length, 4096);
 });
 
+t.test('PRAGMA delete_database does not create a database', async (t) => {
+  const harness = new Harness();
+  const [client, other] = [await harness.open(), await harness.open()];
+  const drop = 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT';
+  t.match(await client.exec(drop), /^result/);
+  for (const first of [other, client]) {
+    const { appliedIndex } = harness.machine;
+    t.match(await client.exec(drop), /^result/);
+    t.equal(harness.machine.appliedIndex, appliedIndex, 'a second deletion is not proposed');
+    await first.exec('CREATE TABLE t(a)');
+    t.match(await client.exec('INSERT INTO t VALUES (1)'), /^result 1 1/);
+    await other.exec(drop);
+  }
+  await client.exec('BEGIN IMMEDIATE; PRAGMA delete_database; PRAGMA user_version = 7; COMMIT');
+  t.match(String(await other.query('PRAGMA user_version')), /7/, 'a later write still counts');
+});
+
 t.test('PRAGMA delete_database removes a database when its last client has gone', async (t) => {
   const harness = new Harness();
   const [client, other] = [await filled(harness, 10), await harness.open('other')];

@@ -312,6 +312,8 @@ export class MainFile {
     if (transaction.doomed) this.#failed = true;
     const wrotePages = transaction.changedPages > 0;
     const captured = transaction.end();
+    // SQLite keeps the pages of a commit in its cache, also when they were not published.
+    if (captured === undefined && wrotePages && transaction.complete) this.#dropsCache = true;
     if (captured === undefined) return;
     this.captured.push(captured);
     this.hasCommitted = true;

@@ -5,7 +5,7 @@ import type {
   SpeculativeTransaction,
   WriteRefusal,
 } from '../files/paged-database.ts';
-import { freezeCounters, stampWalFormat } from '../page-one.ts';
+import { claimedPageCount, freezeCounters, isUntouched, stampWalFormat } from '../page-one.ts';
 import { type PageCapacity, refusalOfChange, refusalOfGrowth } from '../page-store.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from './version.ts';
@@ -81,11 +81,23 @@ export class WriteTransaction {
    * transaction. Otherwise the result is undefined, and the pages are freed.
    */
   end(): SpeculativeTransaction | undefined {
-    const publishes = this.complete && !this.doomed;
+    const publishes = this.complete && !this.doomed && !this.#deletesNothing();
     if (publishes && this.#slots.size > 0) return this.#publish();
     if (publishes && this.deletion) return this.#database.publishDeletion();
     for (const number of this.#slots.keys()) this.#discard(number);
     return undefined;
+  }
+
+  /**
+   * The transaction only deletes a database that is deleted already. When it began, SQLite repaired
+   * the page count in the header, and publishing that page would bring the database back.
+   */
+  #deletesNothing(): boolean {
+    if (!this.deletion || this.base.pageCount > 1 || this.#slots.size > 1) return false;
+    const before = this.#database.page(1, this.base);
+    if (before === undefined || claimedPageCount(before) > 0) return false;
+    const written = this.page(1);
+    return written === undefined || isUntouched(written);
   }
 
   #refusalOf(newPage: number): WriteRefusal | undefined {
