@@ -231,6 +231,11 @@ const ownErrors = {
     message: 'NAME has no entry in the access file of this server',
     doc: 'NAME is the common name of the certificate, or `nobody` without one. The server closes the connection.',
   },
+  passwordEnded: {
+    wire: 23,
+    message: 'the password of NAME was changed: log in again',
+    doc: 'The access file has another password for this user than the one with which the connection logged in. The server closes the connection.',
+  },
   wrongLogin: {
     wire: 23,
     message: 'wrong name or password',

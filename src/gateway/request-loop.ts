@@ -223,7 +223,8 @@ export class RequestLoop {
     if (!accessErrors.has(failure.code)) return;
     session.login.audit('refused', { reason: failure.message });
     // What this client sends next makes no sense without the refused right.
-    if (['mayNotEnter', 'tokenEnded', 'mayNotSpeakRaft'].includes(failure.code)) session.end();
+    if (['mayNotEnter', 'passwordEnded', 'tokenEnded', 'mayNotSpeakRaft'].includes(failure.code))
+      session.end();
   }
 }
 

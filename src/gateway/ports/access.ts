@@ -22,6 +22,10 @@ export interface Identity {
   readonly rights: Rights | undefined;
   /** With a token: everything that it allows, as the JSON of a `Grant`. */
   readonly grant?: string;
+  /** With a token that this server has checked: a digest, which tells it from others with the same grant. */
+  readonly tokenId?: string | undefined;
+  /** With a password: the user still exists, but has another password now. */
+  readonly hasOldPassword?: boolean;
   /** With a password: differs for each password that the user has had. */
   readonly revision?: string | undefined;
 }
@@ -43,7 +47,8 @@ export function isShutOut({ rights }: Identity): boolean {
 }
 
 /** The error for a client that `isShutOut`. */
-export function shutOutError({ name, proof }: Identity): DqliteError {
+export function shutOutError({ hasOldPassword, name, proof }: Identity): DqliteError {
+  if (hasOldPassword === true) return DqliteError.refusal('passwordEnded', name);
   return DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
 }
 
@@ -182,7 +187,7 @@ export function checkDatabase({ name, rights }: Identity, database: string): voi
 
 /** The errors of clients that may not do what they want. */
 export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
-  ...(['mayNotEnter', 'tokenEnded', 'mayNotOpen', 'mayOnlyRead'] as const),
+  ...(['mayNotEnter', 'passwordEnded', 'tokenEnded', 'mayNotOpen', 'mayOnlyRead'] as const),
   ...(['mayNotChangeCluster', 'mayNotChangeSettings', 'mayNotSpeakRaft'] as const),
 ]);
 

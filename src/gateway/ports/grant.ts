@@ -20,11 +20,13 @@ export class TokenIdentity implements Identity {
   readonly name: string;
   readonly proof = 'token';
   readonly grant: string;
+  readonly tokenId: string | undefined;
   readonly #rights: Rights;
   readonly #isValid: () => boolean;
 
   /** @param isValid asked before each request: the token has not expired, and its key is still trusted */
-  constructor(grant: Grant, isValid: () => boolean) {
+  constructor(grant: Grant, isValid: () => boolean, tokenId?: string) {
+    this.tokenId = tokenId;
     this.name = grant.name;
     this.grant = JSON.stringify(grant);
     this.#isValid = isValid;

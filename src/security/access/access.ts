@@ -71,11 +71,7 @@ export class Access {
    * @param password the client has shown it: another one in the file takes all rights away
    */
   identify(name: string, proof: Identity['proof'], password?: PasswordHash): Identity {
-    return new NamedIdentity({ name, proof, revision: password?.salt.toString('hex') }, () => {
-      const entry = this.#entries.get(name);
-      const isValid = password === undefined || entry?.password?.text === password.text;
-      return isValid && entry !== undefined ? entry.rights : noRights;
-    });
+    return new NamedIdentity({ name, proof }, password, () => this.#entries);
   }
 
   /** The names that may connect as servers of the cluster. */
@@ -140,17 +136,30 @@ class NamedIdentity implements Identity {
   readonly name: string;
   readonly proof: Identity['proof'];
   readonly revision: string | undefined;
-  readonly #presentRights: () => Rights;
+  readonly #password: PasswordHash | undefined;
+  readonly #presentEntries: () => AccessEntries;
 
-  constructor({ name, proof, revision }: Omit<Identity, 'rights'>, presentRights: () => Rights) {
-    this.revision = revision;
+  constructor(
+    { name, proof }: Pick<Identity, 'name' | 'proof'>,
+    password: PasswordHash | undefined,
+    presentEntries: () => AccessEntries,
+  ) {
+    this.revision = password?.salt.toString('hex');
     this.name = name;
     this.proof = proof;
-    this.#presentRights = presentRights;
+    this.#password = password;
+    this.#presentEntries = presentEntries;
+  }
+
+  get hasOldPassword(): boolean {
+    if (this.#password === undefined) return false;
+    const entry = this.#presentEntries().get(this.name);
+    return entry !== undefined && entry.password?.text !== this.#password.text;
   }
 
   get rights(): Rights {
-    return this.#presentRights();
+    const entry = this.#presentEntries().get(this.name);
+    return entry === undefined || this.hasOldPassword ? noRights : entry.rights;
   }
 }
 

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { JWSSignatureVerificationFailed } from 'jose/errors';
 import { compactVerify } from 'jose/jws/compact/verify';
 import { decodeJwt } from 'jose/jwt/decode';
@@ -117,7 +118,8 @@ export class Tokens {
 
   #remember(token: string, grant: Grant): Identity {
     const isValid = (): boolean => this.#keys.has(grant.key) && !hasExpired(grant, Date.now());
-    const identity = new TokenIdentity(grant, isValid);
+    const tokenId = createHash('sha256').update(token).digest('base64url').slice(0, 22);
+    const identity = new TokenIdentity(grant, isValid, tokenId);
     this.#checked.set(token, identity);
     const [oldest] = this.#checked.keys();
     if (this.#checked.size > REMEMBERED && oldest !== undefined) this.#checked.delete(oldest);

@@ -143,7 +143,7 @@ t.test('a new password in the file disconnects who knows only the old one', asyn
     await session.exec('CREATE TABLE t(x)');
     await writeFile(own, entry('new'));
     await until(() => /"audit":"access changed"/.test(daemon.log()), daemon.log);
-    await t.rejects(session.exec('DROP TABLE t'), { message: /boss has no entry/ });
+    await t.rejects(session.exec('DROP TABLE t'), { message: /the password of boss was changed/ });
   });
   boss.close();
 });

@@ -194,6 +194,21 @@ t.test('two tokens with one name share neither a session nor a stream', async (t
   }
 });
 
+t.test('a baton belongs to one token, even if another has the same rights', async (t) => {
+  const [own, twin] = ['1', '2'].map((jti) => signer.token({ jti }));
+  const send = async ({ address }: typeof leader, token: string, text: string, baton = null) => {
+    const body = { baton, requests: [execute(text)] };
+    return JSON.parse((await ask(`http://${address}/app/v3/pipeline`, { token, body })).body);
+  };
+  for (const first of ['BEGIN', 'PRAGMA foreign_keys = OFF']) {
+    const { baton } = await send(leader, own, first);
+    for (const server of [leader, follower]) {
+      t.match(await send(server, twin, 'SELECT 1', baton), { code: 'STREAM_EXPIRED' });
+    }
+    t.match(await send(follower, own, 'SELECT 1', baton), { results: [{ type: 'ok' }] });
+  }
+});
+
 t.test('streams end with their token, and a new hello keeps a WebSocket', async (t) => {
   const exp = inSeconds(8);
   const short = signer.token({ exp });

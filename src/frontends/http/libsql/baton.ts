@@ -9,7 +9,8 @@ import { sqlText } from '../body/values.ts';
 
 /*
  * A baton is `SERVER.SECRET`, its id, or `SERVER.SECRET.CONTENT`. With a content, every server can go on with the stream at any time.
- * The content is JSON in Base64: the format, the holder, three counts, the settings, the stored SQL texts, and the error of a COMMIT that has just failed.
+ * The content is JSON in Base64: the format, the holder, three counts, the settings, the stored SQL texts, the error of a COMMIT that has just failed,
+ * and the digest of the client's token. The last two are optional, and older releases ignore them.
  *
  * The content is not signed, because it holds no rights. The settings run as statements of the client that brings the baton, and that
  * client could send them itself. The holder only keeps a stream from being continued by mistake with another login or database.
@@ -47,7 +48,8 @@ export function packContent(opening: Opening, { state, texts }: BatonContent): s
   }
   const counts = [state.changes, state.totalChanges, state.lastInsertRowid].map(String);
   const fields = [FORMAT, holderOf(opening), counts, state.settings, stored];
-  const json = JSON.stringify(state.failedCommit ? [...fields, state.failedCommit] : fields);
+  const optional = [state.failedCommit, opening.identity.tokenId];
+  const json = JSON.stringify(optional.some(Boolean) ? [...fields, ...optional] : fields);
   const content = Buffer.from(json).toString('base64url');
   return content.length > MAX_CONTENT_LENGTH ? undefined : content;
 }
@@ -56,11 +58,12 @@ export function packContent(opening: Opening, { state, texts }: BatonContent): s
 export function unpackContent(opening: Opening, content: string): BatonContent | undefined {
   if (content.length > MAX_CONTENT_LENGTH) return undefined;
   try {
-    const [format, holder, counts, settings, texts, failedCommit] = JSON.parse(
+    const [format, holder, counts, settings, texts, failedCommit, tokenId] = JSON.parse(
       Buffer.from(content, 'base64url').toString(),
     );
     if (format !== FORMAT || holder !== holderOf(opening) || !settings.every(isSetting))
       return undefined;
+    if (typeof tokenId === 'string' && tokenId !== opening.identity.tokenId) return undefined;
     const count = (i: number): bigint => BigInt.asIntN(64, BigInt(counts[i]));
     const state = {
       changes: count(0),

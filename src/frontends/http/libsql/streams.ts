@@ -190,5 +190,9 @@ export function expired(): HttpError {
 
 /** A baton is of use only to the client that has got it, also in a forwarded request: see `passOn`. */
 function isSame(one: Opening, { database, identity }: Opening): boolean {
-  return holderKey(one.identity) === holderKey(identity) && one.database === database;
+  return (
+    holderKey(one.identity) === holderKey(identity) &&
+    one.identity.tokenId === identity.tokenId &&
+    one.database === database
+  );
 }
