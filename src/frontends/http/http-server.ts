@@ -43,6 +43,9 @@ const UNCOUNTED_BYTES = 8 * 1024;
 /** How often `finishRequests` looks whether all requests are answered. */
 const POLL_MS = 10;
 
+/** How long the rest of a refused body is discarded before the connection closes. */
+const LINGER_MS = 1000;
+
 /** The statuses with which a client is turned away, whatever its request says. */
 const refusals: ReadonlySet<number> = new Set([401, 403, 413, 421, 429]);
 
@@ -199,12 +202,17 @@ export class HttpServer {
       response.destroy();
       return;
     }
-    // The rest of the body is not read.
+    // The rest of the body may be too long to wait for.
     if (!request.complete) response.setHeader('connection', 'close');
     // Makes browsers ask for a name and a password.
     if (status === 401) response.setHeader('www-authenticate', 'Basic realm="dqlited"');
-    response.writeHead(status, { 'content-type': 'application/json' });
-    response.end(`${JSON.stringify({ code, message, ...details })}\n`);
+    const body = Buffer.from(`${JSON.stringify({ code, message, ...details })}\n`);
+    response.writeHead(status, {
+      'content-type': 'application/json',
+      'content-length': body.length,
+    });
+    if (request.complete) response.end(body);
+    else endLingering(response, body);
   }
 
   #checkConnections(): void {
@@ -216,6 +224,17 @@ export class HttpServer {
       for (const request of requests) if (request.mustEnd(now, maxStalledQueryMs)) socket.destroy();
     }
   }
+}
+
+/**
+ * Sends the whole answer at once, but closes a little later. Closing a socket with unread input
+ * resets the connection, and a client or proxy that is still sending would never see the answer.
+ */
+function endLingering(response: ServerResponse, body: Buffer): void {
+  const timer = setTimeout(() => response.end(), LINGER_MS).unref();
+  response.once('close', () => clearTimeout(timer));
+  response.write(body);
+  response.req.once('end', () => response.end()).resume();
 }
 
 /** @throws HttpError */

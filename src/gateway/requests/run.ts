@@ -1,9 +1,13 @@
+import { mainKeyword } from '../../base/sql-kinds.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { detailsOf } from '../../sql/remote-statement.ts';
 import type { Session } from '../sessions/session.ts';
 import { stateOf } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
 import { query } from './query.ts';
+
+/** Others change rows only behind the scenes, as a full-text index does when it is created or committed. */
+const changesRows: ReadonlySet<string> = new Set(['INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
 /** Runs a text with one statement, and answers with its rows and its counts, and with what the session holds afterwards. */
 export function* run(session: Session, request: RequestOf<'run'>): Steps {
@@ -20,7 +24,8 @@ export function* run(session: Session, request: RequestOf<'run'>): Steps {
     kind: 'ran',
     lastInsertId: lastInsertRowid,
     // SQLite keeps the number of the last statement that could change rows.
-    rowsAffected: totalChanges === before ? 0n : changes,
+    rowsAffected:
+      totalChanges !== before && changesRows.has(mainKeyword(request.sql)) ? changes : 0n,
     ...stateOf(open),
     index: session.shared.machine.appliedIndex,
   });

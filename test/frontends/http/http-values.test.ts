@@ -111,6 +111,8 @@ t.test('a comment never swallows the lines that curl -d has joined', async (t) =
   ];
   for (const sql of scripts) t.match(await curl('-d', sql), /no line ends.*--data-binary/, sql);
   t.match(await curl('-d', scripts[0], '-H', 'content-type: text/plain'), 'LINE_ENDS_LOST');
+  const joined = 'DELETE FROM t -- old rowsWHERE id = 1';
+  t.match(await refusal(joined, { 'content-type': 'application/sql' }), { code: 'LINE_ENDS_LOST' });
   t.match(await curl('-d', 'DELETE FROM t\nWHERE id = 1'), /syntax error; .*--data-binary/);
   t.equal(await lastLine('SELECT group_concat(id, 0) FROM t'), '10203');
   t.match(await curl('--data-binary', scripts[0]), '"rowsAffected": 1');
@@ -127,6 +129,7 @@ t.test('a comment in prose is told from one that has swallowed SQL', async (t) =
     ...['used nowhere and by nobody', 'old (2019), (mostly) unused', 'select the newest one'],
     ...['It is over.  And gone', 'the limit is 10', 'drop the old table', 'on demand or at night'],
     ...['this OR that', 'set to zero', 'created by <ops@example.com>', 'update prices', ''],
+    ...['WHERE id = 1', 'and id > 5', 'LIMIT 10'],
   ];
   for (const comment of prose) t.notOk(hidesSql(`-- ${comment}`), comment);
   const lines = [
@@ -138,6 +141,31 @@ t.test('a comment in prose is told from one that has swallowed SQL', async (t) =
     ...['on conflict do nothing', 'and not exists (select a from u)', '\rvacuum', 'and done;'],
   ];
   for (const line of lines) t.ok(hidesSql(`-- old rows${line}`), line);
+});
+
+t.test('only INSERT, UPDATE and DELETE count rows', async (t) => {
+  const statements = {
+    'CREATE VIRTUAL TABLE words USING fts5(a)': 0,
+    BEGIN: 0,
+    "WITH w(a) AS (VALUES ('x'), ('y')) INSERT INTO words SELECT a FROM w": 2,
+    COMMIT: 0,
+    "; /* first */ UPDATE words SET a = 'z' WHERE rowid = 1": 1,
+    'DROP TABLE words': 0,
+  };
+  const requests = Object.keys(statements).map((sql) => execute(sql));
+  const { body } = await ask(`${url}/v3/pipeline`, JSON.stringify({ requests }), json);
+  t.strictSame(
+    JSON.parse(body).results.map(({ response }) => response.result.rows_written),
+    Object.values(statements),
+  );
+});
+
+t.test('of concurrent drops one succeeds, and no database is left', async (t) => {
+  const place = `http://${daemon.address}/v1/namespaces/dropped`;
+  await fetch(`${place}/create`, { method: 'POST' });
+  const answers = await Promise.all([1, 2, 3, 4].map(() => fetch(place, { method: 'DELETE' })));
+  t.strictSame(answers.map(({ status }) => status).sort(), [200, 404, 404, 404]);
+  t.equal((await fetch(`${place}/settings`)).status, 404);
 });
 
 t.test('an error has its place in the whole script', async (t) => {

@@ -1,4 +1,3 @@
-import type { IncomingHttpHeaders } from 'node:http';
 import { SqlLexer } from '../../../base/sql-lexer.ts';
 import { STEP_WORK, type Work } from '../../../runtime/slices/time-slice.ts';
 import { firstInvalidByte, notUtf8 } from '../body/charset.ts';
@@ -8,10 +7,9 @@ import { HttpError, malformed } from '../http-error.ts';
 import { hidesSql } from './swallowed-sql.ts';
 
 const LINE_FEED = 0x0a;
-const CARRIAGE_RETURN = 0x0d;
 
 /** Refuses a script that SQLite would not get as it was written. @throws HttpError */
-export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work<void> {
+export function* checkScript(script: Script): Work<void> {
   const { bytes } = script;
   const invalid = yield* firstInvalidByte(bytes);
   if (invalid !== undefined) yield* checkTokens(bytes);
@@ -20,7 +18,7 @@ export function* checkScript(script: Script, headers: IncomingHttpHeaders): Work
     const { line } = yield* placeOf(bytes, zero);
     throw malformed(`line ${line} has a zero byte, at which SQLite would stop: send SQL as text`);
   }
-  if (mayHaveLostLineEnds(bytes, headers) && (yield* endsInSwallowedSql(script))) {
+  if (mayHaveLostLineEnds(bytes) && (yield* endsInSwallowedSql(script))) {
     const cause =
       'the SQL has no line ends, so its "--" comment hides all that follows. `curl -d @FILE` removes line ends: use `curl --data-binary @FILE`, or end the comment with a line feed';
     if (script.count === 0) throw malformed(`the request has no SQL statement: ${cause}`);
@@ -38,12 +36,9 @@ function* checkTokens(bytes: Buffer): Work<void> {
   }
 }
 
-/** The body has a comment but no line feed, and may come from `curl -d`, or has line ends that SQLite does not know. */
-function mayHaveLostLineEnds(bytes: Buffer, headers: IncomingHttpHeaders): boolean {
-  if (bytes.includes(LINE_FEED) || !bytes.includes('--')) return false;
-  const isForm = headers['content-type']?.startsWith('application/x-www-form-urlencoded') === true;
-  const isCurl = headers['user-agent']?.startsWith('curl/') === true;
-  return isForm || isCurl || bytes.includes(CARRIAGE_RETURN);
+/** Any client may have joined the lines, so only the text counts, and no header. */
+function mayHaveLostLineEnds(bytes: Buffer): boolean {
+  return !bytes.includes(LINE_FEED) && bytes.includes('--');
 }
 
 /** So much of a comment is searched. */

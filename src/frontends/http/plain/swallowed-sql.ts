@@ -42,7 +42,11 @@ const lineStarts = [
   /\r\s*[^\s;-]/,
 ];
 
+/** A keyword that opens the comment itself was commented out on purpose: `-- AND id > 5`. */
+const commentedOut = new RegExp(`^-- (?:${openers})(?= )`, 'i');
+
 /** Whether a comment, which begins with `--`, has evidently swallowed lines of SQL. */
 export function hidesSql(comment: string): boolean {
-  return [...lineStarts, ...syntax].some((sign) => sign.test(comment));
+  const rest = comment.replace(commentedOut, '--');
+  return lineStarts.some((sign) => sign.test(comment)) || syntax.some((sign) => sign.test(rest));
 }
