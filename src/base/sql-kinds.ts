@@ -37,7 +37,7 @@ export function behindExplain(sql: SqlText, offset = 0): SqlLexer {
 }
 
 /** The keywords that SQLite never accepts as an unquoted name, as far as we search for them. */
-type ReservedWord = 'AUTOINCREMENT' | 'RETURNING' | 'TO';
+type ReservedWord = 'AUTOINCREMENT' | 'RETURNING';
 
 /**
  * Whether this word occurs before the first semicolon, outside of strings, quoted names and
@@ -55,7 +55,7 @@ export function leadingTokens(sql: SqlText, count: number, offset = 0): string[]
   const lexer = atFirstToken(sql, offset);
   const tokens: string[] = [];
   if (lexer.kind === 'blank') return tokens;
-  do tokens.push(lexer.unquoted().replace(/[a-z]+/g, (letters) => letters.toUpperCase()));
+  do tokens.push(foldCase(lexer.unquoted()));
   while (tokens.length < count && nextInStatement(lexer));
   return tokens;
 }
@@ -141,30 +141,54 @@ export type TransactionControl =
   /** `name` is in capitals. */
   | { readonly action: 'savepoint' | 'release' | 'rollback-to'; readonly name: string };
 
-/** Undefined when the statement neither begins nor ends a transaction or a savepoint. */
+const beginModes = ['DEFERRED', 'IMMEDIATE', 'EXCLUSIVE', 'CONCURRENT'];
+
+/**
+ * Undefined when the statement neither begins nor ends a transaction or a savepoint. That includes
+ * what only looks like it, such as COMMIT WORK: a syntax error must not end an aborted transaction.
+ */
 export function transactionControlOf(sql: SqlText, offset = 0): TransactionControl | undefined {
-  const name = (): string => leadingTokens(sql, MAX_TOKENS_OF_CONTROL, offset).at(-1) ?? '';
-  switch (firstKeyword(sql, offset)) {
-    case 'BEGIN':
-      return { action: 'begin' };
-    case 'COMMIT':
-    case 'END':
-      return { action: 'commit' };
-    case 'ROLLBACK':
-      return hasKeyword(sql, 'TO', offset)
-        ? { action: 'rollback-to', name: name() }
-        : { action: 'rollback' };
-    case 'SAVEPOINT':
-      return { action: 'savepoint', name: name() };
-    case 'RELEASE':
-      return { action: 'release', name: name() };
-    default:
-      return undefined;
+  const lexer = atFirstToken(sql, offset);
+  let hasMore = true;
+  const advance = (): true => {
+    // SQLite ends the text at a NUL, and allows a vertical tab after other white space.
+    do hasMore = nextInStatement(lexer) && !lexer.is('\0');
+    while (hasMore && lexer.is('\v'));
+    return true;
+  };
+  const take = (keyword: string): boolean => hasMore && lexer.is(keyword) && advance();
+  const takeName = (): string | undefined => {
+    if (!hasMore || !['word', 'name', 'string'].includes(lexer.kind)) return undefined;
+    const name = foldCase(lexer.unquoted());
+    advance();
+    return name;
+  };
+  const whole = (action: 'begin' | 'commit' | 'rollback'): TransactionControl | undefined => {
+    if (take('TRANSACTION') && !lexer.is('TO')) takeName();
+    if (action === 'rollback' && take('TO')) return named('rollback-to');
+    return hasMore ? undefined : { action };
+  };
+  const named = (
+    action: 'savepoint' | 'release' | 'rollback-to',
+  ): TransactionControl | undefined => {
+    if (action !== 'savepoint') take('SAVEPOINT');
+    const name = takeName();
+    return name === undefined || hasMore ? undefined : { action, name };
+  };
+  if (take('BEGIN')) {
+    beginModes.some(take);
+    return whole('begin');
   }
+  if (take('COMMIT') || take('END')) return whole('commit');
+  if (take('ROLLBACK')) return whole('rollback');
+  if (take('SAVEPOINT')) return named('savepoint');
+  return take('RELEASE') ? named('release') : undefined;
 }
 
-/** ROLLBACK TRANSACTION name TO SAVEPOINT name */
-const MAX_TOKENS_OF_CONTROL = 6;
+/** SQLite folds only ASCII letters. */
+function foldCase(name: string): string {
+  return name.replace(/[a-z]+/g, (letters) => letters.toUpperCase());
+}
 
 function nextInStatement(lexer: SqlLexer): boolean {
   return lexer.next() && lexer.kind !== 'semicolon';

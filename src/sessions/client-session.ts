@@ -1,6 +1,11 @@
 import { DqliteError, errorTable } from '../base/errors.ts';
-import { repeatsFailedCommit } from '../base/savepoints.ts';
-import { firstKeyword, onlyReads, transactionControlOf } from '../base/sql-kinds.ts';
+import {
+  commits as isCommit,
+  repeatsFailedCommit,
+  type Savepoints,
+  savepointsAfter,
+} from '../base/savepoints.ts';
+import { onlyReads, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
 import { noParameters, type Parameters } from '../protocol/parameters.ts';
@@ -18,7 +23,7 @@ import {
 } from './outcomes.ts';
 import { type FailedCommit, newState, type SessionState } from './session-state.ts';
 import type { Sessions } from './sessions.ts';
-import { beginsReadOnly, mayCommit } from './statement-effects.ts';
+import { beginsReadOnly, mayWrite } from './statement-effects.ts';
 import {
   noReader,
   type Ran,
@@ -64,6 +69,8 @@ export class ClientSession {
   #halted: Error | undefined;
   /** The last statement was a COMMIT that failed and ended its transaction. */
   #failedCommit: FailedCommit | undefined;
+  /** Those of the client's transaction, which tell whether a RELEASE commits. Stale outside of one. */
+  #savepoints: Savepoints = [];
   /** The open transaction has begun as READONLY. */
   #onlyReads = false;
   /** If the next statement is a BEGIN, it takes the write lock. */
@@ -125,28 +132,36 @@ export class ClientSession {
    */
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
     this.#checkLength(given);
-    if (this.#failedCommit !== undefined) await this.#leaveFailedCommit(this.#failedCommit, given);
-    if (this.#needsEnd && firstKeyword(given) === 'BEGIN') this.#endLostTransaction();
-    const { inTransaction } = this;
     const isReadOnly = beginsReadOnly(given);
-    const isExclusive = this.#beginsExclusive && firstKeyword(given) === 'BEGIN';
+    const control = transactionControlOf(isReadOnly ? 'BEGIN' : given);
+    const action = control?.action;
+    if (this.#failedCommit !== undefined)
+      await this.#leaveFailedCommit(this.#failedCommit, control);
+    if (this.#needsEnd && action === 'begin') this.#endLostTransaction();
+    const { inTransaction } = this;
+    const isExclusive = this.#beginsExclusive && action === 'begin';
     this.#beginsExclusive = false;
     const sql = isReadOnly ? 'BEGIN' : isExclusive ? 'BEGIN EXCLUSIVE' : given;
-    if (!inTransaction) this.#onlyReads = isReadOnly;
-    else if (this.#onlyReads && !onlyReads(sql) && !transactionControlOf(sql))
+    if (!inTransaction) {
+      this.#onlyReads = isReadOnly;
+      this.#savepoints = [];
+    } else if (this.#onlyReads && !onlyReads(sql) && control === undefined) {
       await this.#refuseWrite(sql);
-    const commits = mayCommit(sql, inTransaction);
+    }
+    const commits = inTransaction ? isCommit(this.#savepoints, control) : mayWrite(sql);
     const ask = (session: WireSession) => session.run(sql, parameters, reader);
     try {
       const ran = await this.#ask(sql, { ask, reader, commits });
       this.seen = Math.max(this.seen, ran.index ?? 0);
+      this.#savepoints = savepointsAfter(this.#savepoints, control);
+      // A BEGIN also succeeds in place of a transaction that the leader has aborted.
+      if (action === 'begin') this.#onlyReads = isReadOnly;
       if (commits && !this.inTransaction) this.commits++;
       return ran;
     } catch (error) {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
       if (isConflict(error)) this.conflicts++;
-      const action = transactionControlOf(sql)?.action;
-      if (action === 'commit' || action === 'rollback') this.#endLostTransaction();
+      if (action === 'rollback' || isCommit(this.#savepoints, control)) this.#endLostTransaction();
       const hasEnded = inTransaction && !this.inTransaction && !this.#closed;
       if (hasEnded && (action === 'commit' || action === 'release')) {
         this.#failedCommit = failedCommitOf(error);
@@ -161,8 +176,10 @@ export class ClientSession {
    * Does what the leader does after a failed COMMIT, because the next statement may reach another
    * session. @throws the same error again for a retry of the COMMIT
    */
-  async #leaveFailedCommit(failedCommit: FailedCommit, sql: string): Promise<void> {
-    const control = transactionControlOf(sql);
+  async #leaveFailedCommit(
+    failedCommit: FailedCommit,
+    control: TransactionControl | undefined,
+  ): Promise<void> {
     if (repeatsFailedCommit(control)) throw errorOfFailedCommit(failedCommit);
     if (control?.action === 'rollback') {
       if (isRollbackByServer(this.#halted)) this.#halted = undefined;

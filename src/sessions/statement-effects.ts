@@ -4,7 +4,6 @@ import { storedPragmas } from '../base/sql-pragmas.ts';
 /** Pragmas that may change the database in every form. */
 const writingPragmas: ReadonlySet<string> = new Set(['incremental_vacuum', 'optimize']);
 
-const committingWords: ReadonlySet<string> = new Set(['COMMIT', 'END', 'RELEASE']);
 const otherControlWords: ReadonlySet<string> = new Set(['BEGIN', 'ROLLBACK', 'SAVEPOINT']);
 
 /** Whether a statement may change the database. False only when its text leaves no doubt. */
@@ -15,11 +14,6 @@ export function mayWrite(sql: string): boolean {
   const { argument, name } = pragma;
   const isStored = storedPragmas.has(name) || name === 'auto_vacuum';
   return writingPragmas.has(name) || (argument !== undefined && isStored);
-}
-
-/** Whether a statement may commit something. */
-export function mayCommit(sql: string, inTransaction: boolean): boolean {
-  return inTransaction ? committingWords.has(firstKeyword(sql)) : mayWrite(sql);
 }
 
 /** BEGIN TRANSACTION READONLY */

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import t from 'tap';
 import {
   firstKeyword,
@@ -61,8 +62,31 @@ check('statements that control a transaction are told apart', transactionControl
   ['rollback transaction to savepoint "a";', { action: 'rollback-to', name: 'A' }],
   ['RELEASE a', { action: 'release', name: 'A' }],
   ['end', { action: 'commit' }],
+  ['BEGIN CONCURRENT TRANSACTION', { action: 'begin' }],
+  ['COMMIT \v\0 ignored', { action: 'commit' }],
+  ['COMMIT WORK', undefined],
   ['SELECT 1', undefined],
 ]);
+
+t.test('a statement controls a transaction exactly if SQLite can parse it', async (t) => {
+  const words = ['IMMEDIATE', 'TRANSACTION', 'TO', 'SAVEPOINT', 's', "'a b'", '1'];
+  let texts = ['BEGIN', 'COMMIT', 'END', 'ROLLBACK', 'SAVEPOINT', 'RELEASE'];
+  for (let length = 1, longest = texts; length <= 4; length++) {
+    longest = longest.flatMap((text) => words.map((word) => `${text} ${word}`));
+    texts = texts.concat(longest);
+  }
+  // Reserved words are the exception: we accept them as names, and SQLite does not.
+  const reservedAsName = /(TRANSACTION|SAVEPOINT|RELEASE|TO) TRANSACTION|(SAVEPOINT|RELEASE|TO) TO/;
+  texts = texts.filter((text) => !reservedAsName.test(text));
+  const input = texts.map((text) => `${text};\n`).join('');
+  const { stderr } = spawnSync('sqlite3', { input, encoding: 'utf8', maxBuffer: 1 << 26 });
+  const errors = stderr.matchAll(/near line (\d+): near "[^"]*": syntax error/g);
+  const refused = new Set([...errors].map(([, line]) => line - 1));
+  t.strictSame(
+    texts.filter((text) => transactionControlOf(text) !== undefined),
+    texts.filter((_, i) => !refused.has(i)),
+  );
+});
 
 check('a trigger is one statement', isSingle, [
   ['CREATE TRIGGER a AFTER INSERT ON t BEGIN UPDATE t SET end=1; END; -- done', true],

@@ -77,8 +77,14 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
 
   await Promise.all([plain.more(50), batched.more(50)]);
   await app.send(execute('BEGIN'), execute('INSERT INTO plain VALUES (-1)'));
+  const nested = new LibsqlStream(url);
+  await nested.send(execute('SAVEPOINT outside'), execute('SAVEPOINT inside'));
   const killedAt = performance.now();
-  await leader.process.kill();
+  const killed = leader.process.kill();
+  // Only the outermost RELEASE commits, so this one cannot be in doubt.
+  const released = await nested.execute('RELEASE inside');
+  t.not(released.code, 'OUTCOME_UNKNOWN');
+  await killed;
   await Promise.all([plain.next(), batched.next()]);
   t.comment(
     `kill -9 to the next acknowledged write: ${Math.round(performance.now() - killedAt)} ms`,
@@ -96,6 +102,11 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
     { type: 'execute' },
     { type: 'execute' },
   ]);
+
+  for (const sql of ['RELEASE inside', 'BEGIN READ ONLY', 'SELECT 1', 'RELEASE outside']) {
+    t.match(await nested.execute(sql), { code: 'TRANSACTION_LOST' }, sql);
+  }
+  t.match(await nested.execute('SELECT 1'), { rows: [[{ value: '1' }]] });
 
   await Promise.all([plain.more(50), batched.more(50)]);
   await Promise.all([plain.stop(), batched.stop()]);

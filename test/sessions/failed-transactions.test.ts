@@ -16,6 +16,7 @@ const debit = 'UPDATE accounts SET n = n - 10 WHERE id = 1';
 const credit = 'UPDATE accounts SET n = n + 10 WHERE id = 2';
 const long =
   'WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < 300000) SELECT count(*) FROM c';
+const mistakes = ['DELETE FROM misspelt', 'ROLLBACK s', 'BEGIN READ ONLY', 'COMMIT WORK'];
 const conflict = () => other.exec('UPDATE rates SET n = n + 1');
 
 async function kill() {
@@ -77,7 +78,7 @@ for (const [name, open] of Object.entries(frontEnds)) {
       for (const end of ['ROLLBACK', 'COMMIT', 'BEGIN']) {
         await begin(t, run);
         t.not(await abort(run), 'ok', cause);
-        for (const sql of ['DELETE FROM misspelt', credit, 'SELECT 1', credit]) {
+        for (const sql of [...mistakes, credit, 'SELECT 1', credit]) {
           t.match(await run(sql), /rolled back|database is locked/, `${cause}: ${sql}`);
         }
         t.equal((await run(end)) === 'ok', end !== 'COMMIT', `${cause}: ${end}`);

@@ -249,7 +249,8 @@ export class DatabaseConnection {
 
   #send(request: Request): void {
     if (this.#busy && !this.#isShared) {
-      throw new ClientError('misuse', 'the rows of the previous query were not read to their end');
+      const advice = 'await it, or read its rows to their end';
+      throw new ClientError('misuse', `the previous statement is still running: ${advice}`);
     }
     try {
       this.#connection.send(request);

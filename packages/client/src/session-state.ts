@@ -190,13 +190,15 @@ export class SessionState {
       }
       throw aborted;
     }
+    if (control?.action === 'rollback') {
+      // The ROLLBACK succeeds only if there is a transaction.
+      await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
+        this.#connection?.close();
+        throw notExecuted(error);
+      });
+    }
     this.#transactionEnded();
     this.#failedCommit = undefined;
-    if (control?.action !== 'rollback') return;
-    // The ROLLBACK succeeds only if there is a transaction.
-    await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
-      throw lostTransaction(error);
-    });
   }
 
   #transactionEnded(): void {

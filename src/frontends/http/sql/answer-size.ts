@@ -1,6 +1,6 @@
 import { hasKeyword, transactionControlOf } from '../../../base/sql-kinds.ts';
 import { lengthOf } from '../../../formats/cells.ts';
-import { mayWrite } from '../../../sessions/statement-effects.ts';
+import { beginsReadOnly, mayWrite } from '../../../sessions/statement-effects.ts';
 import type { Rows } from '../../../sessions/wire-session.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
@@ -87,7 +87,8 @@ export class AnswerSize {
 
   /** Statements that control a transaction have no rows, and must not fail for the few bytes of their counts. */
   #isRead(): boolean {
-    return !mayWrite(this.#sql) && transactionControlOf(this.#sql) === undefined;
+    const sql = this.#sql;
+    return !mayWrite(sql) && transactionControlOf(sql) === undefined && !beginsReadOnly(sql);
   }
 }
 
