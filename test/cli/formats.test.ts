@@ -52,7 +52,10 @@ t.test('in a spreadsheet no text is a formula, and CSV stays exact', async (t) =
     await printed('spreadsheet', ['=a'], rows),
     `\ufeff"'=a"\n"'=1+1"\n"'+49 30"\n"'-x"\n"'@SUM(1)"\n"' =1"\n"'\t1"\n"a;=1"\na=b\n-5\n-1.5\n`,
   );
-  t.equal(await printed('csv', ['=a'], rows), `=a\n${texts.join('\n')}\n-5\n-1.5\n`);
+  t.equal(
+    await printed('csv', ['=a'], rows),
+    '=a\n=1+1\n+49 30\n-x\n@SUM(1)\n" =1"\n\t1\na;=1\na=b\n-5\n-1.5\n',
+  );
 });
 
 t.test('long values leave unchanged, in short pieces', async (t) => {
