@@ -48,6 +48,8 @@ const LINGER_MS = 1000;
 
 /** The statuses with which a client is turned away, whatever its request says. */
 const refusals: ReadonlySet<number> = new Set([401, 403, 413, 421, 429]);
+/** `/`, `/NAME` and `/db/NAME`. */
+const sqlPath = /^\/(db\/)?[^/?]*\/?(\?|$)/;
 
 interface Connection {
   readonly origin: ClientOrigin;
@@ -193,10 +195,11 @@ export class HttpServer {
 
   #fail(request: IncomingMessage, response: ServerResponse, error: unknown): void {
     const told = this.#told(request, error);
-    // A refused request was not read, so it may be one of that API.
-    const { status, code, details, message } = refusals.has(told.status)
-      ? withErrorField(told)
-      : told;
+    // A refused request was not read, so only its path tells whether it uses libSQL's first API.
+    // Other routes must not get the field: released subscribers take `error` for an object.
+    const needsField =
+      refusals.has(told.status) && request.method === 'POST' && sqlPath.test(request.url ?? '');
+    const { status, code, details, message } = needsField ? withErrorField(told) : told;
     if (response.headersSent) {
       // The client must not take the start of the answer for the whole.
       response.destroy();
