@@ -1,5 +1,6 @@
 import { DqliteError } from '../base/errors.ts';
 import { hasKeyword } from '../base/sql-kinds.ts';
+import { SqlLexer } from '../base/sql-lexer.ts';
 import { checkForeignKeys } from './alter-column-foreign-keys.ts';
 import { rewriteRows } from './alter-column-rows.ts';
 import { type ColumnChange, placeOfColumn } from './alter-column-syntax.ts';
@@ -116,10 +117,8 @@ function changedSchema(
   if (isGenerated !== 0n || countsRows(definition) !== countsRows(create.slice(start, end)))
     throw needsRebuild(column);
   const changed = `${create.slice(0, start)}${definition}${create.slice(end)}`;
-  // The schema has each table as "CREATE TABLE name". As a temporary table the name is free.
-  const trial = `EXPLAIN CREATE TEMP TABLE ${changed.slice('CREATE TABLE '.length)}`;
   try {
-    runOwn(connection, trial);
+    runOwn(connection, trialOf(connection, table, changed));
   } catch (error) {
     // The place of the mistake is not one in the client's text.
     throw error instanceof DqliteError
@@ -127,6 +126,17 @@ function changedSchema(
       : error;
   }
   return changed;
+}
+
+/** A statement that compiles the definition as a temporary table, under its own name if that is free. */
+function trialOf(connection: CoreConnection, table: string, create: string): string {
+  // The schema has each table as "CREATE TABLE name". A CHECK may qualify a column with that name.
+  const lexer = new SqlLexer(create, 'CREATE TABLE '.length);
+  lexer.next();
+  const taken = 'SELECT 1 FROM temp.sqlite_schema WHERE name = ? COLLATE NOCASE';
+  let name = table;
+  while (connection.hasTemporary && runOwn(connection, taken, name).length > 0) name += '_';
+  return `EXPLAIN CREATE TEMP TABLE ${quotedName(name)}${create.slice(lexer.end)}`;
 }
 
 /** The keys, generated columns and automatic indexes of a table, as a text to compare. */

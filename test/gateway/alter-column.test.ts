@@ -103,3 +103,11 @@ t.test('a vector index follows the dimensions of its column', async (t) => {
   t.match(await client.exec("INSERT INTO e VALUES (vector('[1, 2, 3, 4]'))"), /^result/);
   t.equal(await client.query("SELECT id FROM vector_top_k('near', '[1, 1, 1, 1]', 1)"), '1');
 });
+
+t.test('a temporary table of the same name is not in the way', async (t) => {
+  const client = await new Harness().open();
+  await client.exec(`CREATE TABLE t (a text); INSERT INTO t VALUES ('1');
+    CREATE TEMP TABLE t (b text); INSERT INTO temp.t VALUES ('2')`);
+  t.match(await client.exec('ALTER TABLE main.t ALTER COLUMN a TO a integer'), /^result/);
+  t.equal(await client.query('SELECT typeof(a), typeof(b) FROM main.t, temp.t'), 'integer|text');
+});
