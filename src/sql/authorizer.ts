@@ -3,7 +3,7 @@ import type { WasmMemory } from './engines/wasm-memory.ts';
 // Action codes: https://www.sqlite.org/c3ref/c_alter_table.html. Answers: https://www.sqlite.org/c3ref/c_deny.html
 const action = { delete: 9, insert: 18, pragma: 19, update: 23, attach: 24 } as const;
 const allow = 0;
-const deny = 1;
+export const deny = 1;
 
 /** `setter`: the pragma is refused when it sets a value. `always`: it is refused in every form. */
 type Refusal = 'setter' | 'always';

@@ -252,8 +252,8 @@ export class SqliteStatement implements Statement {
     const connection = this.#connection;
     const { file } = connection;
     file.hasInterrupted = false;
-    if (!file.idle) return;
     connection.refreshSchema();
+    if (!file.idle) return;
     connection.uses.begin('run');
     file.hasCommitted = false;
     file.startsOnHead = !this.readOnly || !connection.autocommit;
@@ -261,12 +261,13 @@ export class SqliteStatement implements Statement {
 
   #onRow(code: number): boolean {
     const { hasCommitted, hasInterrupted } = this.#connection.file;
+    const wasPartial = this.#connection.discardPartialSchema();
     const hasEnded = code === resultCode.row || code === resultCode.done;
     // PRAGMA integrity_check goes on after an interrupted read, and calls the page damaged.
     if (hasEnded && hasInterrupted && !hasCommitted) throw DqliteError.of('interrupted');
     if (code === resultCode.row) return true;
     if (code === resultCode.done) return false;
-    const failure = this.#connection.failure();
+    const failure = wasPartial ? DqliteError.of('interrupted') : this.#connection.failure();
     releaseLeftoverSnapshot(this.#connection);
     throw failure;
   }

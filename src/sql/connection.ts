@@ -59,6 +59,7 @@ export class SqliteConnection implements CoreConnection {
   #schemaEpoch: number;
   /** The schema cookie of the head when SQLite last read the schema. */
   #schemaCookie: number;
+  #hasPartialSchema = false;
   #confined = false;
   #readOnlyFor: string | undefined;
   #closed = false;
@@ -131,6 +132,26 @@ export class SqliteConnection implements CoreConnection {
 
   applySettings(settings: Settings): void {
     applySettings(this, settings);
+  }
+
+  get isQueryOnly(): boolean {
+    return this.uses.settings.get('query_only') !== undefined && this.holds('PRAGMA query_only');
+  }
+
+  get ignoresSchemaErrors(): boolean {
+    return this.uses.settings.get('writable_schema') !== undefined;
+  }
+
+  get mayHavePartialSchema(): boolean {
+    return this.file.hasInterrupted && this.ignoresSchemaErrors;
+  }
+
+  discardPartialSchema(): boolean {
+    if (!this.mayHavePartialSchema) return false;
+    this.file.hasInterrupted = false;
+    // The statement has not been reset yet, so `refreshSchema` does the rest.
+    this.#hasPartialSchema = true;
+    return true;
   }
 
   /** See `SqliteCore.holds`. */
@@ -253,8 +274,13 @@ export class SqliteConnection implements CoreConnection {
     const start = core.text.place(sql, offset);
     if (start === 0) throw outOfMemory(core);
     this.#firstAnswer = undefined;
+    this.file.hasInterrupted = false;
     this.uses.begin('compile');
     const pointer = core.prepare(this.pointer, start, sql.length - offset + 1);
+    if (this.discardPartialSchema()) {
+      if (pointer > 0) core.finalize(pointer);
+      throw DqliteError.of('interrupted');
+    }
     return { pointer, tail: offset + core.tail - start };
   }
 
@@ -397,6 +423,7 @@ export class SqliteConnection implements CoreConnection {
    * would notice only another schema cookie. But a dropped transaction and a committed one may have set the same cookie.
    */
   refreshSchema(): void {
+    if (this.#hasPartialSchema) this.forgetSchema();
     const { schemaEpoch } = this.database;
     if (schemaEpoch === this.#schemaEpoch || !this.file.idle) return;
     this.#schemaEpoch = schemaEpoch;
@@ -405,6 +432,7 @@ export class SqliteConnection implements CoreConnection {
 
   /** Makes SQLite read the schema again. */
   forgetSchema(): void {
+    this.#hasPartialSchema = false;
     const writable = this.uses.settings.get('writable_schema');
     this.#forServer(() => {
       this.core.forgetSchema(this);

@@ -104,6 +104,8 @@ export interface Connection {
    * and the file takes no write lock, whatever a statement does. Undefined: the client may write.
    */
   readOnlyFor: string | undefined;
+  /** The client has switched on `PRAGMA query_only`. */
+  readonly isQueryOnly: boolean;
   /** Call it before a statement that writes. @throws DqliteError `mayOnlyRead` */
   checkWrites(): void;
   /** This connection has an open write transaction, and so holds the write lock of the database. */

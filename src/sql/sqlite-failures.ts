@@ -4,6 +4,7 @@ import { DqliteError, type ErrorName } from '../base/errors.ts';
 const baseCode = {
   error: 1,
   busy: 5,
+  readOnly: 8,
   interrupt: 9,
   corrupt: 11,
   tooBig: 18,
@@ -62,4 +63,9 @@ export function exceedsConfinement(error: unknown): boolean {
 
 function baseCodeOf(error: unknown): number | undefined {
   return error instanceof DqliteError && error.code === 'sqlite' ? error.wire & 0xff : undefined;
+}
+
+/** SQLite's answer to a write on a connection that may only read. */
+export function readOnlyDatabase(): DqliteError {
+  return DqliteError.fromSqlite(baseCode.readOnly, 'attempt to write a readonly database');
 }

@@ -4,6 +4,7 @@ import { DqliteError } from '../../base/errors.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection } from '../../sql/engine.ts';
+import { readOnlyDatabase } from '../../sql/sqlite-failures.ts';
 import type { SpeculativeTransaction } from '../../vfs/files/paged-database.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
 import type { Version } from '../../vfs/versions/version.ts';
@@ -184,7 +185,8 @@ export class WriteAccess {
     const { connection, replica } = this.#deps;
     if (version === undefined || version === replica.database.head) return;
     connection.setCounts({ ...connection.counts(), changes: 0n });
-    throw lockedSnapshot();
+    // SQLite checks this setting first, and a client would retry a conflict in vain.
+    throw connection.isQueryOnly ? readOnlyDatabase() : lockedSnapshot();
   }
 }
 

@@ -1,6 +1,6 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { Vfs } from '../../vfs/files/vfs.ts';
-import { authorize } from '../authorizer.ts';
+import { authorize, deny } from '../authorizer.ts';
 import type { EngineHost } from './host.ts';
 import type { PlaceholderModule } from './placeholder-module.ts';
 import { instantiate } from './small-modules.ts';
@@ -9,14 +9,17 @@ import type { WasmMemory } from './wasm-memory.ts';
 /** The milliseconds from the start of SQLite's clock (noon on 24 November 4714 BC, in Greenwich) to 1970. */
 const julianMsOf1970 = 210_866_760_000_000;
 
-/** Gets the arguments of each authorizer callback that allows its action. `connection` is the `sqlite3 *`. */
+/**
+ * Gets the arguments of each authorizer callback that allows its action, and returns false to deny
+ * it after all. `connection` is the `sqlite3 *`.
+ */
 export type CompileWatcher = (
   connection: number,
   code: number,
   first: number,
   second: number,
   database: number,
-) => void;
+) => boolean;
 
 type Callback = (...parameters: number[]) => number;
 
@@ -46,8 +49,8 @@ export function callbacksFor(
     ...placeholder.callbacks,
     authorize: (connection, code, first, second, database) => {
       const answer = authorize(memory, code, first, second, database);
-      if (answer === resultCode.ok) compiles(connection, code, first, second, database);
-      return answer;
+      if (answer !== resultCode.ok) return answer;
+      return compiles(connection, code, first, second, database) ? answer : deny;
     },
     progress: (connection) => (shouldStop(connection) ? 1 : 0),
   } satisfies Record<string, Callback>;

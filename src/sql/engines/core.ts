@@ -49,6 +49,16 @@ export interface CoreConnection extends Connection {
   /** The statements that are not finalized. */
   readonly statements: Set<Statement>;
   readonly shouldStop: StopCheck | undefined;
+  /** The client may have switched on `writable_schema`. */
+  readonly ignoresSchemaErrors: boolean;
+  /**
+   * With `writable_schema`, SQLite ignores an interrupt while it loads the schema, and carries on
+   * with the objects it has read so far. A write would then miss indexes and triggers, so nothing
+   * compiles until `discardPartialSchema` has been called.
+   */
+  readonly mayHavePartialSchema: boolean;
+  /** Call this when a call into SQLite has returned. Returns whether that call counts as interrupted. */
+  discardPartialSchema(): boolean;
   answerPragma(name: string, argument: string | undefined): PragmaAnswer | undefined;
   holds(sql: string): boolean;
   unnoted<Result>(run: () => Result): Result;
@@ -138,8 +148,11 @@ export class SqliteCore {
       const connection = this.#connections.get(pointer);
       return connection !== undefined && this.mustStop(connection, false);
     };
-    const compiles: CompileWatcher = (pointer, code, first, second, database) =>
-      this.#connections.get(pointer)?.uses.note(memory, code, first, second, database);
+    const compiles: CompileWatcher = (pointer, code, first, second, database) => {
+      const connection = this.#connections.get(pointer);
+      connection?.uses.note(memory, code, first, second, database);
+      return connection?.mayHavePartialSchema !== true;
+    };
     this.placeholder = new PlaceholderModule(build);
     const pointers = build.install(
       callbacksFor(this.vfs, memory, this.chance, ioMethods, stops, compiles, this.placeholder),
@@ -218,7 +231,10 @@ export class SqliteCore {
   mustStop(connection: CoreConnection, beforeLongStep: boolean): boolean {
     // SQLite also asks after a commit. If it stopped then, a write that has happened would be reported as a failure.
     if (connection.file.hasCommitted) return false;
-    return connection.shouldStop?.(beforeLongStep) === true && this.#canStop(connection.pointer);
+    const stops =
+      connection.shouldStop?.(beforeLongStep) === true && this.#canStop(connection.pointer);
+    if (stops && connection.ignoresSchemaErrors) connection.file.hasInterrupted = true;
+    return stops;
   }
 
   /** Makes SQLite call `shouldStop` of the connection after every `steps` steps of its virtual machine. 0 ends the calls. */
