@@ -143,6 +143,15 @@ export type TransactionControl =
 
 const beginModes = ['DEFERRED', 'IMMEDIATE', 'EXCLUSIVE', 'CONCURRENT'];
 
+/** The keywords that SQLite never accepts as an unquoted name. */
+const reservedWords: ReadonlySet<string> = new Set(
+  `ADD ALL ALTER AND AS AUTOINCREMENT BETWEEN CASE CHECK COLLATE COMMIT CONSTRAINT CREATE DEFAULT
+  DEFERRABLE DELETE DISTINCT DROP ELSE ESCAPE EXCEPT EXISTS FOREIGN FROM GROUP HAVING IN INDEX
+  INSERT INTERSECT INTO IS ISNULL JOIN LIMIT NOT NOTHING NOTNULL NULL ON OR ORDER PRIMARY
+  REFERENCES RETURNING SELECT SET TABLE THEN TO TRANSACTION UNION UNIQUE UPDATE USING VALUES WHEN
+  WHERE`.split(/\s+/),
+);
+
 /**
  * Undefined when the statement neither begins nor ends a transaction or a savepoint. That includes
  * what only looks like it, such as COMMIT WORK: a syntax error must not end an aborted transaction.
@@ -159,12 +168,13 @@ export function transactionControlOf(sql: SqlText, offset = 0): TransactionContr
   const take = (keyword: string): boolean => hasMore && lexer.is(keyword) && advance();
   const takeName = (): string | undefined => {
     if (!hasMore || !['word', 'name', 'string'].includes(lexer.kind)) return undefined;
+    if (lexer.isUnclosed || reservedWords.has(lexer.keyword())) return undefined;
     const name = foldCase(lexer.unquoted());
     advance();
     return name;
   };
   const whole = (action: 'begin' | 'commit' | 'rollback'): TransactionControl | undefined => {
-    if (take('TRANSACTION') && !lexer.is('TO')) takeName();
+    if (take('TRANSACTION')) takeName();
     if (action === 'rollback' && take('TO')) return named('rollback-to');
     return hasMore ? undefined : { action };
   };

@@ -6,6 +6,7 @@ import {
   savepointsAfter,
 } from '../base/savepoints.ts';
 import { onlyReads, type TransactionControl, transactionControlOf } from '../base/sql-kinds.ts';
+import { isSingle } from '../base/sql-statements.ts';
 import type { Identity } from '../gateway/ports/access.ts';
 import { type Freshness, newest } from '../gateway/ports/freshness.ts';
 import { noParameters, type Parameters } from '../protocol/parameters.ts';
@@ -133,11 +134,12 @@ export class ClientSession {
   async run(given: string, parameters: Parameters, reader: RowsReader): Promise<Ran> {
     this.#checkLength(given);
     const isReadOnly = beginsReadOnly(given);
-    const control = transactionControlOf(isReadOnly ? 'BEGIN' : given);
+    const control = controlOf(isReadOnly ? 'BEGIN' : given);
     const action = control?.action;
     if (this.#failedCommit !== undefined)
       await this.#leaveFailedCommit(this.#failedCommit, control);
-    if (this.#needsEnd && action === 'begin') this.#endLostTransaction();
+    const abandonsLost = this.#needsEnd && action === 'begin';
+    if (abandonsLost) this.#endLostTransaction();
     const { inTransaction } = this;
     const isExclusive = this.#beginsExclusive && action === 'begin';
     this.#beginsExclusive = false;
@@ -161,6 +163,8 @@ export class ClientSession {
     } catch (error) {
       if (commits && !this.inTransaction && mayHaveCommitted(error)) this.commits++;
       if (isConflict(error)) this.conflicts++;
+      // Only a BEGIN that succeeds replaces the lost transaction.
+      if (abandonsLost && this.#lost === undefined) this.giveUp();
       if (action === 'rollback' || isCommit(this.#savepoints, control)) this.#endLostTransaction();
       const hasEnded = inTransaction && !this.inTransaction && !this.#closed;
       if (hasEnded && (action === 'commit' || action === 'release')) {
@@ -168,7 +172,7 @@ export class ClientSession {
       }
       if (!hasEnded || action !== 'rollback' || !(await this.#replaceLostTransaction()))
         throw error;
-      return this.#ask(sql, { ask, reader, commits: false });
+      return this.#runOwn('ROLLBACK', reader);
     }
   }
 
@@ -191,9 +195,13 @@ export class ClientSession {
   /** Begins an empty transaction, so that the ROLLBACK of one that is gone succeeds. Returns false if the session cannot continue. */
   async #replaceLostTransaction(): Promise<boolean> {
     if (this.lost) return false;
-    const ask = (session: WireSession) => session.run('BEGIN', noParameters, noReader);
-    await this.#ask('BEGIN', { ask, reader: undefined, commits: false });
+    await this.#runOwn('BEGIN');
     return true;
+  }
+
+  #runOwn(sql: 'BEGIN' | 'ROLLBACK', reader?: RowsReader): Promise<Ran> {
+    const ask = (session: WireSession) => session.run(sql, noParameters, reader ?? noReader);
+    return this.#ask(sql, { ask, reader, commits: false });
   }
 
   /** Describes the first statement of a text. @throws as `run` */
@@ -400,6 +408,12 @@ export class ClientSession {
     this.#session = undefined;
     this.#sessions.leader.forget();
   }
+}
+
+/** A text with several statements is refused as a whole, so it neither begins nor ends anything. */
+function controlOf(sql: string): TransactionControl | undefined {
+  const control = transactionControlOf(sql);
+  return control !== undefined && isSingle(sql) ? control : undefined;
 }
 
 /** The outcome of a request with this error. `failed`: the session goes on. Otherwise it is gone, with its transaction. */

@@ -65,6 +65,7 @@ check('statements that control a transaction are told apart', transactionControl
   ['BEGIN CONCURRENT TRANSACTION', { action: 'begin' }],
   ['COMMIT \v\0 ignored', { action: 'commit' }],
   ['COMMIT WORK', undefined],
+  ["ROLLBACK TRANSACTION 'unclosed", undefined],
   ['SELECT 1', undefined],
 ]);
 
@@ -75,9 +76,12 @@ t.test('a statement controls a transaction exactly if SQLite can parse it', asyn
     longest = longest.flatMap((text) => words.map((word) => `${text} ${word}`));
     texts = texts.concat(longest);
   }
-  // Reserved words are the exception: we accept them as names, and SQLite does not.
-  const reservedAsName = /(TRANSACTION|SAVEPOINT|RELEASE|TO) TRANSACTION|(SAVEPOINT|RELEASE|TO) TO/;
-  texts = texts.filter((text) => !reservedAsName.test(text));
+  const query = "SELECT candidate FROM completion('') WHERE phase = 1";
+  const keywords = spawnSync('sqlite3', [':memory:', query], { encoding: 'utf8' }).stdout.trim();
+  t.ok(keywords.split('\n').length > 140);
+  for (const start of ['BEGIN TRANSACTION', 'SAVEPOINT', 'RELEASE', 'ROLLBACK TO']) {
+    texts.push(...keywords.split('\n').map((keyword) => `${start} ${keyword}`));
+  }
   const input = texts.map((text) => `${text};\n`).join('');
   const { stderr } = spawnSync('sqlite3', { input, encoding: 'utf8', maxBuffer: 1 << 26 });
   const errors = stderr.matchAll(/near line (\d+): near "[^"]*": syntax error/g);

@@ -292,3 +292,33 @@ t.test("an assertion about a session's state ends that session only", async (t) 
   t.equal(harness.gateway.shared.times.failures.get('sessionFailed'), 2);
   t.equal(harness.machine.replicas.get('test.db').database.pinCount, 0);
 });
+
+t.test('a BEGIN that fails leaves the transaction aborted', async (t) => {
+  const { a, b, harness } = await open();
+  for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
+    await a.exec(`BEGIN; ${debit}`);
+    await harness.advance(1000);
+    await b.exec('BEGIN IMMEDIATE');
+    t.match(await a.exec('BEGIN IMMEDIATE'), /^failure 5 /);
+    await b.exec('ROLLBACK');
+    t.match(await a.exec(credit), /^failure 516/);
+    t.match(
+      await a.exec(
+        `${begin}; ${debit}; ${long.replace('SELECT count(*) FROM n', 'UPDATE other SET n = (SELECT count(*) FROM n)')}; ROLLBACK`,
+      ),
+      ok,
+    );
+    t.equal(await a.query(balances), '100 100');
+  }
+});
+
+t.test('query_only refuses a write before its snapshot is found to be stale', async (t) => {
+  for (const read of [balances, long]) {
+    const { a, b } = await open();
+    await a.exec('PRAGMA query_only = ON; BEGIN');
+    await a.query(balances);
+    await a.query(read);
+    await b.exec(credit);
+    t.equal(await a.exec(debit), 'failure 8 attempt to write a readonly database');
+  }
+});

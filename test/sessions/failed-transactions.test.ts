@@ -16,7 +16,14 @@ const debit = 'UPDATE accounts SET n = n - 10 WHERE id = 1';
 const credit = 'UPDATE accounts SET n = n + 10 WHERE id = 2';
 const long =
   'WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < 300000) SELECT count(*) FROM c';
-const mistakes = ['DELETE FROM misspelt', 'ROLLBACK s', 'BEGIN READ ONLY', 'COMMIT WORK'];
+const mistakes = [
+  'DELETE FROM misspelt',
+  'ROLLBACK s',
+  'BEGIN READ ONLY',
+  'COMMIT WORK',
+  'BEGIN TRANSACTION select',
+  "ROLLBACK TRANSACTION 'unclosed",
+];
 const conflict = () => other.exec('UPDATE rates SET n = n + 1');
 
 async function kill() {
@@ -89,6 +96,19 @@ for (const [name, open] of Object.entries(frontEnds)) {
     }
   });
 
+  t.test(`${name} stays aborted after a BEGIN that fails`, async (t) => {
+    const run = await open(t);
+    await begin(t, run);
+    await aborts['a conflict'](run);
+    await other.exec('BEGIN EXCLUSIVE');
+    t.match(await run('BEGIN EXCLUSIVE'), /database is locked/);
+    await other.exec('ROLLBACK');
+    t.match(await run(credit), /database is locked/);
+    t.equal(await run('ROLLBACK'), 'ok');
+    t.equal(await run('SELECT 1'), 'ok');
+    await isUnchanged(t);
+  });
+
   t.test(`${name} repeats the error of a failed COMMIT`, async (t) => {
     const run = await open(t);
     for (const next of ['ROLLBACK', 'SELECT 1']) {
@@ -113,6 +133,41 @@ for (const [name, open] of Object.entries(frontEnds)) {
     await isUnchanged(t);
   });
 }
+
+t.test('a ROLLBACK that is refused does not end an aborted transaction', async (t) => {
+  const stream = new LibsqlStream(url);
+  const run = async (sql) => (await stream.execute(sql)).message ?? 'ok';
+  await begin(t, run);
+  await aborts['a conflict'](run);
+  for (const sql of ['ROLLBACK; BEGIN', 'COMMIT; BEGIN', credit]) t.not(await run(sql), 'ok', sql);
+  t.equal(await run('ROLLBACK'), 'ok');
+  await isUnchanged(t);
+});
+
+t.test('a call whose signal is already aborted writes nothing', async (t) => {
+  for (const connections of [1, 2]) {
+    const database = await connect(`dqlite://${daemon.address}/app`, { connections });
+    t.teardown(() => database.close());
+    await database.query('SELECT 1').all();
+    const options = { signal: AbortSignal.abort() };
+    const aborted = { code: 'aborted' };
+    await t.rejects(database.exec(debit, [], options), aborted);
+    await t.rejects(database.query(`${debit} RETURNING n`, [], options).all(), aborted);
+    await t.rejects(database.batch([debit, debit], options), aborted);
+    await t.rejects(
+      database.transaction((tx) => tx.exec(debit), options),
+      aborted,
+    );
+    const controller = new AbortController();
+    const work = async (tx) => {
+      await tx.exec(debit);
+      controller.abort();
+    };
+    await t.rejects(database.transaction(work, { signal: controller.signal }), aborted);
+    await database.exec('UPDATE rates SET n = n + 1');
+    await isUnchanged(t);
+  }
+});
 
 t.test('a failed COMMIT does not reach the next client of a pooled session', async (t) => {
   const stream = new LibsqlStream(url);

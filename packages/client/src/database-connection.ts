@@ -8,7 +8,7 @@ import type { Response, ResponseOf } from '../../../src/protocol/responses.ts';
 import type { Value } from '../../../src/protocol/values.ts';
 import { Writer } from '../../../src/protocol/words.ts';
 import type { Connection } from './connection.ts';
-import { Deadline, type Limit } from './deadline.ts';
+import { Deadline, deadlineOf, errorOfSignal, type Limit, timeoutError } from './deadline.ts';
 import { withDeclaredTypes } from './declared-types.ts';
 import { observe } from './diagnostics.ts';
 import { ClientError } from './errors.ts';
@@ -205,6 +205,7 @@ export class DatabaseConnection {
     limit?: Limit,
     sql?: string,
   ): Promise<ResponseOf<K>> {
+    checkLimit(limit);
     const observed = observe(this.address, request, sql);
     this.#send(request);
     try {
@@ -220,6 +221,7 @@ export class DatabaseConnection {
 
   /** Sends a query, whose answers are batches of rows. */
   async #firstRows(request: Request, sql: SqlText, limit: Limit): Promise<FirstRows> {
+    checkLimit(limit);
     const observed = observe(this.address, request, typeof sql === 'string' ? sql : undefined);
     const ended = (error?: unknown): void => {
       this.#busy = false;
@@ -292,6 +294,13 @@ export class DatabaseConnection {
       return last;
     }
   }
+}
+
+/** A short write would finish before the interrupt arrives, so a call that is over must not send it. */
+function checkLimit(limit: Limit): void {
+  const deadline = deadlineOf(limit);
+  if (deadline?.hasPassed !== true) return;
+  throw deadline.caller?.aborted === true ? errorOfSignal(deadline.caller) : timeoutError();
 }
 
 function hasReachedLimit(error: unknown): boolean {

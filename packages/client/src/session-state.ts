@@ -102,6 +102,7 @@ export class SessionState {
     this.#failedCommit = undefined;
     for (const statement of statements) {
       const { changesRows, control, inserts, setting, temporary } = statement;
+      if (this.isAborted && control?.action === 'begin') this.#transactionEnded();
       // SQLite ignores foreign_keys in a transaction.
       if (setting !== undefined && !(this.inTransaction && setting.name === 'foreign_keys')) {
         this.#settings.delete(setting.name);
@@ -114,7 +115,6 @@ export class SessionState {
         this.#lostCounters.delete('CHANGES');
       }
       this.#hasWritten ||= !statement.onlyReads && control === undefined && setting === undefined;
-      if (control?.action === 'begin') this.#aborted = undefined;
       this.#savepoints = savepointsAfter(this.#savepoints, control);
       if (!this.inTransaction && setting === undefined) this.#transactionEnded();
     }
@@ -138,8 +138,13 @@ export class SessionState {
     const told = statements.length > 1 ? partlyExecuted(error, statements) : error;
     if (isLeaderGone(error) || !connection.usable) {
       connection.close();
-      if (this.inTransaction) return this.#lostIn(statements, told);
+      if (this.inTransaction && !this.isAborted) return this.#lostIn(statements, told);
       return statements.every(endsWithConnection) ? notExecuted(told) : told;
+    }
+    if (this.isAborted || this.#failedCommit !== undefined) {
+      // The BEGIN or ROLLBACK may not have run, so the failed transaction has not been replaced.
+      await rollBack(connection);
+      return told;
     }
     if (!this.inTransaction) {
       if (statements.length > 1 && statements.some((one) => one.control))
@@ -190,15 +195,15 @@ export class SessionState {
       }
       throw aborted;
     }
-    if (control?.action === 'rollback') {
-      // The ROLLBACK succeeds only if there is a transaction.
-      await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
-        this.#connection?.close();
-        throw notExecuted(error);
-      });
+    if (control?.action !== 'rollback') {
+      this.#failedCommit = undefined;
+      return;
     }
-    this.#transactionEnded();
-    this.#failedCommit = undefined;
+    // The ROLLBACK succeeds only if there is a transaction.
+    await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
+      this.#connection?.close();
+      throw notExecuted(error);
+    });
   }
 
   #transactionEnded(): void {
@@ -223,7 +228,10 @@ export class SessionState {
 
 /** Whether the statement, outside of a transaction, leaves nothing behind when its connection is lost. */
 function endsWithConnection({ control, setting }: Effects): boolean {
-  return setting !== undefined || control?.action === 'begin' || control?.action === 'savepoint';
+  const action = control?.action;
+  return (
+    setting !== undefined || action === 'begin' || action === 'savepoint' || action === 'rollback'
+  );
 }
 
 /** The error for the later statements of a transaction that has failed with `cause`. */

@@ -6,7 +6,7 @@ import { refuseInTransaction } from './lasting-effects.ts';
 import { type Call, Queries } from './queries.ts';
 import { notExecuted } from './repeating.ts';
 import type { Loan } from './sharing.ts';
-import { fateOf } from './transaction-probe.ts';
+import { fateOf, isAbort } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
 
 /** Runs statements in one transaction, until the function that got the transaction ends. */
@@ -138,7 +138,8 @@ export class Transaction extends Queries {
 
 function rolledBackBy(cause: unknown): ClientError {
   const { message, wire } = cause as ClientError;
-  return new ClientError('refused', `SQLite has rolled back the transaction: ${message}`, {
+  const who = isAbort(cause) ? 'the server' : 'SQLite';
+  return new ClientError('refused', `${who} has rolled back the transaction: ${message}`, {
     wire,
     cause,
   });

@@ -88,7 +88,7 @@ export class ConcurrentTransaction {
     const { replay, state } = transaction;
     const action = control?.action;
     if (state.kind !== 'concurrent') {
-      return state.kind === 'none' && action === 'begin' && this.#isAsked(statement)
+      return !transaction.isOpen && action === 'begin' && this.#isAsked(statement)
         ? 'begin'
         : 'run';
     }

@@ -164,16 +164,17 @@ export class Transaction {
     }
     if (state.kind === 'commitFailed') {
       if (repeatsFailedCommit(control)) throw state.error;
-    } else if (control?.action !== 'begin') {
-      // A client that began with SAVEPOINT cleans up with ROLLBACK TO and RELEASE, in one text.
-      if (control?.action === 'rollback-to' && state.savepoints.lastIndexOf(control.name) === 0) {
-        this.#state = { ...state, savepoints: [control.name] };
-        return false;
-      }
-      throw state.error;
+      this.#state = none;
+      return true;
     }
-    this.#state = none;
-    return true;
+    // The state stays aborted until the BEGIN has succeeded: a BEGIN IMMEDIATE can be busy.
+    if (control?.action === 'begin') return true;
+    // A client that began with SAVEPOINT cleans up with ROLLBACK TO and RELEASE, in one text.
+    if (control?.action === 'rollback-to' && state.savepoints.lastIndexOf(control.name) === 0) {
+      this.#state = { ...state, savepoints: [control.name] };
+      return false;
+    }
+    throw state.error;
   }
 
   /** Call this after a statement has succeeded. */
@@ -214,7 +215,7 @@ export class Transaction {
 
   /** The BEGIN that runs next starts a concurrent transaction. */
   beginConcurrent(): void {
-    assertSession(this.#state.kind === 'none', 'no transaction is open');
+    assertSession(!this.isOpen, 'no transaction is open');
     this.#connection.beginConcurrent();
     this.#state = { kind: 'concurrent', validation: 'replay' };
   }

@@ -123,7 +123,9 @@ export class LibsqlFrontEnd implements FrontEnd {
     const [head, entry] = answer.status === 200 ? linesOf(answer) : [];
     if (head === undefined) return { statements: [], ...failureOfAnswer(answer) };
     this.#baton = head.baton;
-    return entry?.error && { statements: [], ...failureOfHttp(entry.error) };
+    const failure = entry?.error && { statements: [], ...failureOfHttp(entry.error) };
+    // An aborted transaction refuses this query like any other, and the stream goes on.
+    return failure?.error?.includes('database is locked') ? undefined : failure;
   }
 
   async #pipeline(requests: readonly LibsqlRequest[]) {
