@@ -1,4 +1,12 @@
-import { type CsvRecord, isFigure, isLabelled, reachOf, widthOf } from './csv-records.ts';
+import {
+  type CsvDialect,
+  type CsvRecord,
+  isFigure,
+  isLabelled,
+  linesOf,
+  reachOf,
+  widthOf,
+} from './csv-records.ts';
 
 /** A record is compared with this many of the records below it. */
 const comparedRows = 50;
@@ -53,12 +61,11 @@ export function roleOf(records: readonly CsvRecord[], at: number): Role {
 /**
  * Finds the header among the first records of a file, none of which is blank. The first record is
  * the header unless the records below show that it is a title.
- * @param isSpaced the records were read with a space after each delimiter
  * @param namesColumns whether a record lists columns of the table that is being loaded
  */
 export function findHeader(
   records: readonly CsvRecord[],
-  isSpaced: boolean,
+  dialect: CsvDialect,
   namesColumns: (record: CsvRecord) => boolean,
 ): HeaderChoice {
   let choice: HeaderChoice = { header: 0, rival: undefined };
@@ -82,10 +89,14 @@ export function findHeader(
       const above = records.slice(0, at);
       const candidate = new Candidate(records, at);
       let verdict = isWider
-        ? judgeWider(candidate, above, isSpaced)
+        ? judgeWider(candidate, above, dialect.isSpaced)
         : judgeOther(candidate, above, choice.header, hasTable);
       if (namesColumns(record) && verdict !== 'row') return { header: at, rival: undefined };
-      if (verdict === 'header' && mayBeTable(above, candidate)) verdict = 'unknown';
+      if (verdict === 'header') {
+        // A stray quote must not hide rows, so the lines are also judged one by one.
+        const lines = above.flatMap((one) => linesOf(one, dialect));
+        if (mayBeTable(above, candidate) || mayBeTable(lines, candidate)) verdict = 'unknown';
+      }
       if (verdict === 'header') choice = { header: at, rival: undefined };
       if (verdict === 'unknown') choice = { ...choice, rival: choice.rival ?? at };
     }
@@ -99,7 +110,7 @@ export function findHeader(
  * below it. Every choice of a header passes this check before the lines above it are skipped.
  */
 function mayBeTable(above: readonly CsvRecord[], { names, role, rows }: Candidate): boolean {
-  const lines = above.filter((one) => one.problem === undefined && !isLabelled(one));
+  const lines = above.filter((one) => !isLabelled(one));
   // Several rows with several columns of figures, as in a bank statement, are not a footer.
   const isSubstantial = rows.length > 1 && names > 1;
   const single = lines.filter((one) => reachOf(one) === 1);
@@ -107,9 +118,9 @@ function mayBeTable(above: readonly CsvRecord[], { names, role, rows }: Candidat
   const several = lines.filter((one) => reachOf(one) > 1);
   return [...new Set(several.map(({ cells }) => cells.length))].some((length) => {
     const block = several.filter(({ cells }) => cells.length === length);
-    if (block.length < 3) return false;
     // A title may have pairs of a key and a value, but hardly more columns.
     const wide = block.filter(({ cells }) => cells.filter((cell) => cell.trim()).length > 2);
+    if (block.length < 3) return wide.length === 2 && !isSubstantial;
     if (role !== 'header' || wide.length > 2) return true;
     const beginsWithNames = !block[0]?.cells.some((cell) => /\d/.test(cell));
     if (block.length > usualPairs && beginsWithNames) return true;

@@ -173,7 +173,7 @@ class Sample {
       cells.every((name) => name.trim() === '' || this.#existing?.find(name) !== undefined);
     const { header, rival } =
       skip === undefined && hasHeader !== false
-        ? findHeader(records, dialect.isSpaced, namesColumns)
+        ? findHeader(records, dialect, namesColumns)
         : { header: 0, rival: undefined };
     const table = records.slice(header);
     const [first, second] = table;

@@ -217,6 +217,19 @@ export async function* csvRecords(
   yield parser.parse(waiting, true);
 }
 
+/** Splits a record that quotes hold together into one record for each of its lines. */
+export function linesOf(record: CsvRecord, { delimiter, newline }: CsvDialect): CsvRecord[] {
+  if (record.lastLine === record.line) return [record];
+  const texts = record.cells.join(delimiter).split(newline);
+  return texts.map((text, i) => ({
+    cells: text.split(delimiter),
+    line: record.line + i,
+    lastLine: record.line + i,
+    quoted: noneQuoted,
+    problem: undefined,
+  }));
+}
+
 /** The number of cells up to the last one that is not empty. */
 export function reachOf({ cells }: CsvRecord): number {
   return cells.findLastIndex((cell) => cell.trim() !== '') + 1;
@@ -236,9 +249,9 @@ export function widthOf(header: CsvRecord, next: CsvRecord = header): number {
   return (agree ? next : header).cells.length;
 }
 
-/** Whether a record begins with a label like "Account:", or is a comment. */
+/** Whether a record begins with a label like "Account:", or is a comment. "#1" is an id. */
 export function isLabelled({ cells }: CsvRecord): boolean {
-  return /^\s*#|:\s*$/.test(cells[0] ?? '');
+  return /^\s*#(?!\d)|:\s*$/.test(cells[0] ?? '');
 }
 
 const amountOrTime =

@@ -6,6 +6,7 @@ import {
   isBlank,
   isFigure,
   type LineRange,
+  linesOf,
 } from './csv-records.ts';
 import type { SourceText } from './source-text.ts';
 
@@ -14,15 +15,14 @@ import type { SourceText } from './source-text.ts';
  * suggests that a stray quote has swallowed the rows below it.
  */
 export function swallowedRows(
-  { cells, lastLine, line }: CsvRecord,
-  { delimiter, newline }: CsvDialect,
-): string[][] | undefined {
+  record: CsvRecord,
+  dialect: CsvDialect,
+): (readonly string[])[] | undefined {
+  const { cells, lastLine, line } = record;
   if (lastLine === line || cells.length < 2) return undefined;
-  const rows = cells
-    .join(delimiter)
-    .split(newline)
-    .filter((text) => text.trim() !== '')
-    .map((text) => text.split(delimiter));
+  const rows = linesOf(record, dialect)
+    .filter((one) => !isBlank(one))
+    .map((one) => one.cells);
   return rows.length > 1 && rows.every(({ length }) => length === cells.length) ? rows : undefined;
 }
 

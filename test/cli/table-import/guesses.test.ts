@@ -176,6 +176,21 @@ t.test('a table is never skipped as the title or the footer of another', async (
   t.match(await rowsOf(`a,b,c\nx,y,z\n\n${numbered(50, (i) => `p${i},q`)}`), /--skip-footer 50/);
 });
 
+t.test('stray quotes, ids like #1 and a single row do not make a table a title', async (t) => {
+  const footer = '\nBy\tDate\tFilter\tSort\nadmin\t2026-01-01\tnone\tnone\n';
+  for (const rows of [
+    'x\t1\t"Blue" one\n"Open\t2\ty\nz\t3\t"Red" one\n',
+    'x\t1\t"Open\ny\t2\tz\n12"\t3\tw\n',
+    '#1\t1\tx\n#2\t2\ty\n#3\t3\tz\n',
+    'x\t1\ty\n',
+  ]) {
+    const file = `a\tb\tc\n${rows}${footer}`;
+    t.match(await rowsOf(file), /--skip 0 or --skip \d/, rows);
+    const { rows: loaded } = await load(file, { skip: 0, skipFooter: 3, quote: 'none' });
+    t.equal(loaded.length, rows.split('\n').length - 1);
+  }
+});
+
 t.test('a row is not taken for the header below a header with one name', async (t) => {
   const sparse = 'name,,\nAnn,Rome,x\nBob,Oslo,y\n';
   t.match(await rowsOf(sparse), /--skip 0 or --skip 1/);
