@@ -57,6 +57,11 @@ export function authorize(
   }
 }
 
+/** Whether the arguments of the authorizer callback are those of this pragma. */
+export function isPragma(memory: WasmMemory, code: number, first: number, name: string): boolean {
+  return code === action.pragma && text(memory, first) === name;
+}
+
 function pragmaRefused(
   memory: WasmMemory,
   first: number,

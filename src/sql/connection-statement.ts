@@ -9,6 +9,7 @@ import { outOfMemory } from './connection-errors.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 import type { CoreConnection } from './engines/core.ts';
 import { limitReached } from './engines/row-packer.ts';
+import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import {
   refreshFullTextIndexes,
   refreshSchemaAnswers,
@@ -49,6 +50,7 @@ export class SqliteStatement implements Statement {
   readonly #drops: string | undefined;
   readonly #showsSchema: boolean;
   readonly #checksIntegrity: boolean;
+  readonly #setsLike: boolean;
   /** 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
@@ -81,6 +83,7 @@ export class SqliteStatement implements Statement {
     const showsConnection = (isPragma || introspects) && this.readOnly && this.columnCount > 0;
     this.repeats = !(attaches || explains || showsConnection);
     this.#drops = explains ? undefined : drops;
+    this.#setsLike = isPragma && isLikePragma(this.sql);
     connection.statements.add(this);
   }
 
@@ -139,6 +142,8 @@ export class SqliteStatement implements Statement {
 
   step(): boolean {
     if (this.#showsSchema || this.#checksIntegrity) this.#refreshCaches();
+    // SQLite compiles a pragma again for each run.
+    if (this.#setsLike) endHiddenStatements(this.#connection);
     this.#willStep();
     const connection = this.#connection;
     const table = this.#drops;

@@ -28,6 +28,7 @@ import type {
 import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
+import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { quotedName, runOwn } from './own-sql.ts';
 import { ServerStatement } from './server-statement.ts';
 import { excessIn } from './statement-text.ts';
@@ -214,6 +215,7 @@ export class SqliteConnection implements CoreConnection {
     const excess = offset === 0 ? excessIn(sql) : undefined;
     if (excess !== undefined) throw DqliteError.of('tooDeep', excess);
     this.refreshSchema();
+    if (!this.autocommit && isLikePragma(sql, offset)) endHiddenStatements(this);
     // Compile with the schema of the head: most statements run on the head.
     if (file.idle) file.startsOnHead = true;
     let compiled = this.#compile(sql, offset);

@@ -54,3 +54,23 @@ for (const moving of ['none', 'all']) {
     },
   );
 }
+
+t.test('case_sensitive_like after a write to an R*Tree reaches only its own session', async (t) => {
+  const harness = new Harness({ moving: 'none' });
+  const [a, b] = [await harness.open(), await harness.open()];
+  await a.exec(`CREATE TABLE p (name TEXT UNIQUE); INSERT INTO p VALUES ('p1'), ('P2');
+    CREATE VIRTUAL TABLE r USING rtree(id, low, high)`);
+  const count = "SELECT count(*), 'a' LIKE 'A' FROM p WHERE name LIKE 'p%'";
+  for (const begin of ['BEGIN', 'BEGIN CONCURRENT', 'BEGIN']) {
+    for (const [value, expected] of [
+      ['ON', '1|0'],
+      ['OFF', '2|1'],
+    ]) {
+      await a.exec(`${begin}; INSERT INTO r (low, high) VALUES (1, 2)`);
+      t.match(await a.exec(`PRAGMA case_sensitive_like = ${value}`), /^result/);
+      t.equal(await a.query(count), expected);
+      t.equal(await b.query(`${count} -- ${begin} ${value}`), '2|1');
+      t.match(await a.exec('COMMIT'), /^result/);
+    }
+  }
+});

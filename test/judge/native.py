@@ -68,6 +68,10 @@ class World:
         if session not in self.connections:
             self.connections[session] = self.connect()
         connection = self.connections[session]
+        if "case_sensitive_like" in sql and connection.in_transaction:
+            # This pragma needs a connection without active statements, and an R*Tree keeps one until a savepoint.
+            connection.execute("SAVEPOINT like_pragma")
+            connection.execute("RELEASE like_pragma")
         try:
             if sql.startswith("REBUILD "):
                 answer = {"rows": rebuild(connection, *sql.split(" ", 3)[1:])}

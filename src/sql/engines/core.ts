@@ -8,6 +8,7 @@ import { batchAtomic, openFlag, resultCode } from '../../vfs/files/sqlite-codes.
 import { chunkBytes, TemporarySpace } from '../../vfs/files/temporary-space.ts';
 import type { PragmaAnswer } from '../../vfs/files/vfs.ts';
 import { Vfs } from '../../vfs/files/vfs.ts';
+import { isPragma } from '../authorizer.ts';
 import type { ConnectionUses } from '../connection-uses.ts';
 import type { Connection, SqliteTransactionState, Statement, StopCheck } from '../engine.ts';
 import { EngineBroken } from '../engine.ts';
@@ -150,6 +151,10 @@ export class SqliteCore {
     };
     const compiles: CompileWatcher = (pointer, code, first, second, database) => {
       const connection = this.#connections.get(pointer);
+      if (isPragma(memory, code, first, 'case_sensitive_like') && this.isRunning(pointer)) {
+        // See like-pragma.ts.
+        return false;
+      }
       connection?.uses.note(memory, code, first, second, database);
       return connection?.mayHavePartialSchema !== true;
     };
