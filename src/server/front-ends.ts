@@ -139,6 +139,7 @@ export class FrontEnds {
       access,
       config,
       dial,
+      credentials: () => tls?.credentials,
       gateway,
       feeds: this.#modules.replication.feeds,
       logger,

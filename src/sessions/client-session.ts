@@ -334,6 +334,7 @@ export class ClientSession {
     for (let repetition = 0; ; repetition++) {
       const isPortable = this.portableState !== undefined;
       const { inTransaction } = this;
+      if (isPortable) this.#leaveOutdatedSession();
       const session = this.#session?.usable === true ? this.#session : await this.#take();
       try {
         const answer = await ask(session);
@@ -366,6 +367,12 @@ export class ClientSession {
       const answer = acceptsOld && mayFollow() ? await this.#askHere(question) : undefined;
       if (answer !== undefined) return answer;
     }
+  }
+
+  #leaveOutdatedSession(): void {
+    if (this.#session === undefined || !this.#sessions.leader.isOutdated(this.#session)) return;
+    this.#session.close();
+    this.#session = undefined;
   }
 
   /** Gets a session on the leader that has the state of this client. */

@@ -14,6 +14,8 @@ const PAUSE_MS = 50;
 export class LeaderSessions {
   readonly #links: Links;
   readonly #idle = new IdleSessions();
+  /** The credentials of this server with which each session was opened. */
+  readonly #credentials = new WeakMap<WireSession, object | undefined>();
 
   constructor(links: Links) {
     this.#links = links;
@@ -24,7 +26,20 @@ export class LeaderSessions {
    * @throws DqliteError `notLeader` when there is no leader in time, or the reason why the database cannot be opened
    */
   async take(opening: Opening): Promise<WireSession> {
-    return this.#idle.take(opening) ?? (await this.#open(opening));
+    for (;;) {
+      const session = this.#idle.take(opening);
+      if (session === undefined) return this.#open(opening);
+      if (!this.isOutdated(session)) return session;
+      session.close();
+    }
+  }
+
+  /**
+   * This server has renewed its certificate since it opened the session. The leader closes the
+   * connection when the old one ends, so a client should leave it before that.
+   */
+  isOutdated(session: WireSession): boolean {
+    return this.#credentials.get(session) !== this.#links.credentials;
   }
 
   /** Takes back a session. An open transaction is rolled back. */
@@ -42,7 +57,10 @@ export class LeaderSessions {
     for (;;) {
       let reason = '';
       try {
-        return await WireSession.open(await this.#links.toLeader(identity), database);
+        const { credentials } = this.#links;
+        const session = await WireSession.open(await this.#links.toLeader(identity), database);
+        this.#credentials.set(session, credentials);
+        return session;
       } catch (error) {
         if (!isPassing(error)) throw error;
         reason = (error as Error).message;

@@ -13,6 +13,8 @@ export interface LinksDependencies {
   readonly gateway: Gateway;
   /** Opens connections to other servers. */
   readonly dial: Dial;
+  /** What `dial` presents to them. It is another object after a renewal. */
+  readonly credentials: () => object | undefined;
   /** The name of the front end, which lists of running statements show as the client. */
   readonly frontEnd: string;
 }
@@ -28,6 +30,11 @@ export class Links {
   /** This server follows a leader, so a link to it can read. */
   get follows(): boolean {
     return this.#deps.gateway.shared.machine.follows;
+  }
+
+  /** See `LinksDependencies.credentials`. */
+  get credentials(): object | undefined {
+    return this.#deps.credentials();
   }
 
   /** The way to this server. */

@@ -7,7 +7,7 @@ import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.t
 import { execute } from '../support/libsql.ts';
 import { inSeconds, TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
-import { ask } from '../support/web-client.ts';
+import { ask, HranaSocket } from '../support/web-client.ts';
 import { type Issued, issue } from './pki.ts';
 import { type Credential, type Visit, waysIn } from './ways-in.ts';
 
@@ -15,7 +15,7 @@ t.setTimeout(600_000);
 
 const folder = await temporaryDirectory(t);
 const root = await issue('root');
-const own = await issue('server', { by: root });
+let own = await issue('server', { by: root });
 const signer = new TokenSigner();
 const hashed = (password: string) =>
   hashPassword(password, { cost: 5, blockSize: 8, parallelism: 1 });
@@ -288,4 +288,29 @@ t.test('a baton is of use only to the client that has got it, on every server', 
     t.match(await send(holder, follower, body), '"42"');
   }
   t.strictSame(servers.flatMap(errorLines), []);
+});
+
+t.test('a forwarded stream outlives the certificate that its server has replaced', async (t) => {
+  const database = await newDatabase();
+  const renew = async (options = {}) => {
+    const renewed = await issue('server', { by: root, ...options });
+    await change(() => {
+      own = renewed;
+    });
+  };
+  await renew({ days: soon() });
+  const client = await HranaSocket.open(`wss://${follower.address}/${database}`, bySecret().tls);
+  t.teardown(() => client.socket.terminate());
+  await client.hello(signer.token({}));
+  await client.request({ type: 'open_stream', stream_id: 1 });
+  t.equal(await client.value('INSERT INTO t VALUES (1)'), undefined);
+  await renew();
+  for (const sql of ['BEGIN', 'INSERT INTO t VALUES (last_insert_rowid() + 1)']) {
+    t.equal(await client.value(sql), undefined);
+  }
+  await tenDaysPass();
+  // A new handshake makes the leader close what has expired.
+  await ask(`https://${leader.address}/livez`, { ...ops.tls, agent: false });
+  t.equal(await client.value('COMMIT'), undefined);
+  t.strictSame(JSON.parse((await asOps(database, 'SELECT v FROM t')).body), [{ v: 1 }, { v: 2 }]);
 });

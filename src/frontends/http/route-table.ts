@@ -36,6 +36,8 @@ export interface ServerView {
   readonly config: Config;
   /** Connects to other servers. */
   readonly dial: Dial;
+  /** The certificates that `dial` presents. */
+  readonly credentials: () => object | undefined;
   readonly feeds: Feeds;
   readonly gateway: Gateway;
   readonly logger: Logger;
@@ -54,8 +56,8 @@ export function routeTable(
   server: ServerView,
   address: string,
 ): Pick<HttpServerDependencies, 'routes' | 'upgrades'> {
-  const { config, gateway, subscriptions } = server;
-  const links = new Links({ gateway, dial: server.dial, frontEnd: 'HTTP' });
+  const { config, credentials, dial, gateway, subscriptions } = server;
+  const links = new Links({ gateway, dial, credentials, frontEnd: 'HTTP' });
   const sessions = createSessions(links, config.maxStatementSize);
   const onNameless = seldom(() =>
     server.logger.warn(
@@ -65,7 +67,7 @@ export function routeTable(
   );
   const libsql: LibsqlDependencies = {
     gateway,
-    dial: server.dial,
+    dial,
     sessions,
     databaseOf: ({ names, request }) => {
       const named = namedDatabase(request, names, config.databaseByHost);

@@ -102,11 +102,12 @@ function* fromJson(json: unknown, { memory }: Exchange): Work<Statements> {
 }
 
 function* statementFrom(fields: Fields, names: FieldNames): Work<Bound> {
-  const { [names.sql]: sql, [names.args]: args = [] } = fields;
+  const sql = fields[names.sql];
+  const args = fields[names.args] ?? [];
   if (typeof sql !== 'string') {
     throw malformed(`a statement is a text, or an object with the text "${names.sql}"`);
   }
-  if (typeof args !== 'object' || args === null || args instanceof NumberLiteral) {
+  if (typeof args !== 'object' || args instanceof NumberLiteral) {
     throw malformed(`"${names.args}" is an array, or an object with the names of the parameters`);
   }
   const given: readonly unknown[] = Array.isArray(args) ? args : Object.values(args);
