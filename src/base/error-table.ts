@@ -367,6 +367,11 @@ const ownErrors = {
       'the transaction changes more than 480 MiB, and a member of the cluster cannot take that: see "large transactions" in docs/operations.md',
     doc: 'A member is a C server or an older dqlited, or has not told its version yet. Nothing of the transaction is stored.',
   },
+  memoryLimit: {
+    wire: 7,
+    message: 'out of memory: the server is near its limit, see --memory-limit',
+    doc: 'The request waited five seconds for memory and was not executed, or its statement needed more than was left and has failed. SQLite may have rolled back the open transaction. Try again later, use smaller values, or raise the limit.',
+  },
   temporaryMemoryFull: {
     wire: 7,
     message:

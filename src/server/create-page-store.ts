@@ -1,6 +1,6 @@
 import { SharedMemoryAccount } from '../cluster/raft-thread/shared-memory-account.ts';
 import { loadNativeAddon } from '../native/addon.ts';
-import type { Config } from '../operations/settings/config.ts';
+import { type Config, memoryBudget } from '../operations/settings/config.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { firstSnapshot } from '../raft/snapshots.ts';
 import { availableMemoryBytes } from '../runtime/process/memory.ts';
@@ -19,8 +19,14 @@ const witnessDataBytes = 16 * 1024 ** 2;
  * The size of the memory for the data of all databases. By default it is half of the memory of the machine, because pages that have
  * changed since the last checkpoint may take as much again for a while.
  */
-export function memoryForData({ memory, witness }: Config): number {
+function memoryWithoutLimit({ memory, witness }: Config): number {
   return memory ?? (witness ? witnessDataBytes : availableMemoryBytes() / 2);
+}
+
+/** The size of the page cache. Under a memory limit it is a share of that limit by default. */
+export function memoryForData(config: Config): number {
+  const cacheBytes = memoryBudget(config)?.cacheBytes ?? Number.POSITIVE_INFINITY;
+  return Math.min(cacheBytes, memoryWithoutLimit(config));
 }
 
 /** The log has so many bytes behind a snapshot or a checkpoint when the next one begins. */
@@ -38,10 +44,14 @@ export function createPageStore(
   fatal: (error: unknown) => void,
 ): PageStore {
   const { maxDatabaseSize = Number.POSITIVE_INFINITY } = config;
+  const cacheBytes = memoryForData(config);
+  // The limit of a cgroup makes the cache smaller, but must not make any write fail.
+  const allBytes = config.memoryLimit === undefined ? memoryWithoutLimit(config) : cacheBytes;
   const limits = {
     transactionPages: config.maxTransactionPages ?? Number.POSITIVE_INFINITY,
     databasePages: Math.floor(maxDatabaseSize / pageBytes),
-    allPages: Math.floor(memoryForData(config) / pageBytes),
+    allPages: Math.floor(allBytes / pageBytes),
+    cachedPages: Math.floor(cacheBytes / pageBytes),
     repeatedLogBytes: firstSnapshot.mostLeft * snapshotThresholdBytes(config),
   };
   const { addon } = loadNativeAddon();

@@ -6,7 +6,7 @@ import type { PeerTlsOptions } from '../cluster/peers/peer-tls.ts';
 import type { RaftThreadOptions } from '../cluster/raft-thread/raft-thread.ts';
 import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limits.ts';
 import { traceOptions } from '../operations/observe/trace-writer.ts';
-import { type Config, electionTimeoutMs } from '../operations/settings/config.ts';
+import { type Config, electionTimeoutMs, memoryBudget } from '../operations/settings/config.ts';
 import { raftOptions } from '../raft/options.ts';
 import type { StateMachineLimits } from '../replica/state-machine-dependencies.ts';
 import type { ClientAccess } from '../security/access/client-access.ts';
@@ -15,10 +15,13 @@ import type { EarlyCheckpoints } from '../storage/checkpoint/checkpoint-pace.ts'
 import type { Identity } from '../storage/directory/app-files.ts';
 import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';
 
-/** How many bytes from other servers may wait for the disk and for the databases. */
-const BACKLOG_BYTES = 64 * 1024 ** 2;
+/** How much of the log stays in memory, and how much from other servers may wait for the disk and the databases. */
+const LOG_BYTES = 64 * 1024 ** 2;
+/** Raft's default, which a memory limit only lowers. */
+const MOST_INFLIGHT_BYTES = 16 * 1024 ** 2;
 /** A witness has so much of the log in memory, and as much may wait. */
 const witnessLogBytes = 4 * 1024 ** 2;
+const witnessGarbageBytes = 12 * 1024 ** 2;
 /** How long a client waits for the election of a leader. Some clients give up soon after this time. */
 const LONGEST_LEADER_WAIT_MS = 5000;
 /** The default of --busy-poll. The event loop takes about this time to fall asleep and wake up. */
@@ -61,6 +64,8 @@ export function raftThreadOptions(
 ): RaftThreadOptions {
   const timeoutMs = electionTimeoutMs(config);
   const memory = memoryForData(config);
+  const budget = memoryBudget(config);
+  const logBytes = config.witness ? witnessLogBytes : (budget?.logBytes ?? LOG_BYTES);
   const raft = raftOptions({
     id: identity.id,
     isWitness: config.witness,
@@ -74,7 +79,8 @@ export function raftThreadOptions(
     snapshotTrailing: config.snapshotTrailing,
     snapshotTrailingBytes: config.maxLogSize,
     catchUpBytes: config.maxCatchUpLog,
-    ...(config.witness && { logMemoryBytes: witnessLogBytes }),
+    logMemoryBytes: logBytes,
+    ...(budget && { maxInflightBytes: Math.min(logBytes, MOST_INFLIGHT_BYTES) }),
   });
   return {
     node: {
@@ -82,7 +88,7 @@ export function raftThreadOptions(
       join: config.join ?? config.cluster?.filter((one) => one !== identity.address) ?? [],
       raft,
       peers: peerLimits(timeoutMs),
-      backlogBytes: config.witness ? witnessLogBytes : BACKLOG_BYTES,
+      backlogBytes: logBytes,
     },
     storage: {
       directory,
@@ -98,6 +104,7 @@ export function raftThreadOptions(
       pagesStay: true,
     },
     logLevel: config.logLevel,
+    garbageBytes: isEmbedded ? undefined : garbageBytes(config),
     tls,
     trace: traceOptions(tracedParts(config), identity.id),
     log,
@@ -107,6 +114,13 @@ export function raftThreadOptions(
         ? undefined
         : Math.max(1.5 * timeoutMs, SHORTEST_HANG_MS),
   };
+}
+
+/** How many dead buffers a thread may pile up. Undefined: V8 decides. */
+export function garbageBytes(config: Config): number | undefined {
+  if (config.witness) return witnessGarbageBytes;
+  const budget = memoryBudget(config);
+  return budget?.hasSmallHeaps ? budget.garbageBytes : undefined;
 }
 
 /** The limits of the replicated databases. */

@@ -9,8 +9,10 @@ import type { ArchiveThread } from '../operations/backup/archive-thread.ts';
 import { LiveSettings } from '../operations/observe/live-settings.ts';
 import { SlowStatements } from '../operations/observe/slow-statements.ts';
 import type { Status } from '../operations/observe/status.ts';
+import { memoryBudget } from '../operations/settings/config.ts';
 import { keepCompiledCode } from '../runtime/process/compiled-code.ts';
 import { setHeapOptions } from '../runtime/process/heap-options.ts';
+import type { MemoryGuard } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { Invitations } from '../security/certificates/invitations.ts';
 import { type AfterStart, afterStart } from './after-start.ts';
@@ -19,6 +21,7 @@ import { createGateway } from './create-gateway.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { sessionLimits } from './daemon-options.ts';
 import { FrontEnds } from './front-ends.ts';
+import { guardMemory } from './guard-memory.ts';
 import { createReplication, type Replication, stopReplication } from './replication.ts';
 import { warmUpRequests } from './request-warm-up.ts';
 import { closePorts, openResources, type Resources } from './resources.ts';
@@ -43,6 +46,7 @@ export class Daemon {
   readonly #subscriptions: Subscriptions;
   readonly #operations: ServerOperations;
   readonly #frontEnds: FrontEnds;
+  readonly #memoryGuard: MemoryGuard | undefined;
   readonly #invitations = new Invitations(nodeClock);
   readonly #stopping = new AbortController();
   #archive: ArchiveThread | undefined;
@@ -111,6 +115,8 @@ export class Daemon {
       limits,
       slowStatements,
     });
+    const { memoryQueue: queue } = gateway.shared;
+    this.#memoryGuard = guardMemory(deps, { queue, store, threads: sql.threads });
     this.#duties = new LeaderDuties({
       config,
       self: identity.id,
@@ -206,6 +212,7 @@ export class Daemon {
     // The listener still accepts connections: the next leader may have to connect to this server to win its election.
     const hasOthers = await handOver({ config, self: identity.id, consensus, place, dial, logger });
     await this.#frontEnds.finishRequests(hasOthers, deadline);
+    this.#memoryGuard?.stop();
     this.#invitations.close();
     this.#operations.close();
     this.#sql.threads.close();
@@ -255,7 +262,7 @@ export class Daemon {
             loadHttp,
             // Now the HTTP server is there, too.
             keepCompiledCode,
-            setHeapOptions,
+            () => setHeapOptions(memoryBudget(config)?.hasSmallHeaps),
           ];
     await afterStart(place, this.#stopping.signal, steps);
   }

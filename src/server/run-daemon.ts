@@ -2,6 +2,8 @@ import type { Logger } from '../base/logger.ts';
 import { loadNativeAddon } from '../native/addon.ts';
 import { createLogger } from '../operations/observe/logging.ts';
 import type { Config } from '../operations/settings/config.ts';
+import { smallestMemoryLimit } from '../operations/settings/memory-budget.ts';
+import { cgroupMemoryLimit } from '../runtime/process/cgroup-memory.ts';
 import { Ending } from '../runtime/process/ending.ts';
 import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
@@ -10,6 +12,7 @@ import { collectEarly, keepYoungHeapSmall } from '../runtime/process/small-heap.
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import { lowerThreadsOfV8 } from '../runtime/process/v8-priority.ts';
 import { stalledDisk } from '../storage/errors.ts';
+import { garbageBytes } from './daemon-options.ts';
 import { RenewingDaemon } from './renewing-daemon.ts';
 
 /** The process around the server. */
@@ -33,13 +36,16 @@ const CLOSING_MS = 40_000;
  *
  * @throws the errors of `Daemon.start`
  */
-export async function runDaemon(config: Config, options: RunOptions): Promise<void> {
+export async function runDaemon(given: Config, options: RunOptions): Promise<void> {
+  const cgroupMemory = cgroupMemoryLimit();
+  const config = { ...given, cgroupMemory };
   // The C library keeps memory that was freed.
   const releaseFreeMemory = (): void => void loadNativeAddon().addon?.releaseFreeMemory();
   collectWhenIdle({ after: releaseFreeMemory });
-  if (config.witness) {
+  const mostGarbageBytes = garbageBytes(config);
+  if (mostGarbageBytes !== undefined) {
     keepYoungHeapSmall();
-    collectEarly(releaseFreeMemory);
+    collectEarly(mostGarbageBytes, releaseFreeMemory);
   }
   lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
@@ -69,6 +75,14 @@ export async function runDaemon(config: Config, options: RunOptions): Promise<vo
   const { version } = options;
   logger.info({ version, processId: process.pid, dataDir: config.dataDir }, 'starting');
   for (const warning of config.warnings) logger.warn({}, warning);
+  const neededBytes =
+    config.memoryLimit ?? (config.witness ? 0 : smallestMemoryLimit(config.memory));
+  if (cgroupMemory !== undefined && cgroupMemory < neededBytes) {
+    logger.warn(
+      { cgroupBytes: cgroupMemory, neededBytes },
+      'the cgroup allows less memory than this server may need, so the kernel may kill it: see --memory-limit',
+    );
+  }
   let isAlive = (): boolean => true;
   const manager = serviceManager(options.environment, () => isAlive(), logger);
   // The other servers of a new cluster may be started much later. The service manager must not wait for them.

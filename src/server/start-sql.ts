@@ -1,6 +1,9 @@
 import { availableParallelism } from 'node:os';
-import type { Config } from '../operations/settings/config.ts';
+import { system } from '../native/system.ts';
+import { type Config, enforcedMemoryLimit, memoryBudget } from '../operations/settings/config.ts';
+import { memoryMarks } from '../runtime/process/memory-guard.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
+import { sharedHeadroom } from '../runtime/process/shared-headroom.ts';
 import { sqlThreadCreator } from '../runtime/sql-threads/create-sql-thread.ts';
 import { compileEngine, loadEngine } from '../runtime/sql-threads/engine-loader.ts';
 import type { Engine } from '../sql/engine.ts';
@@ -34,14 +37,19 @@ export function startSql(
   const { config, logger } = deps;
   const compiled = compileEngine(config.engine);
   const limits = engineLimits(config);
-  const createEngine = loadEngine(compiled, limits);
+  const budget = memoryBudget(config);
+  const enforcedBytes = enforcedMemoryLimit(deps);
+  const headroom = enforcedBytes === undefined ? undefined : sharedHeadroom(enforcedBytes);
+  // This engine lives as long as the server and never shrinks, so it has a fixed share.
+  const mayGrow = headroom && budget && ((_: number, size: number) => size <= budget.engineBytes);
+  const createEngine = loadEngine(compiled, { ...limits, mayGrow });
   const engine = createEngine();
   return {
     engine,
     createEngine,
     threads: new ThreadPool({
       createThread: sqlThreadCreator(
-        { engine: compiled, limits, pageLimits: store.limits, directory },
+        { engine: compiled, limits, pageLimits: store.limits, directory, headroom },
         logger,
       ),
       clock: nodeClock,
@@ -50,6 +58,12 @@ export function startSql(
       processors: availableParallelism(),
       hasRequests: busySinceLastCall(),
       waitingThreads: Math.min(availableParallelism(), mostWaitingProcessors) + 1,
+      // Threads beyond the budget's share start only while the process has memory to spare.
+      hasMemory: (size) =>
+        budget === undefined ||
+        deps.isEmbedded === true ||
+        size < budget.clients.sqlThreads ||
+        system.residentBytes() < memoryMarks.reclaim * budget.limitBytes,
     }),
   };
 }

@@ -16,6 +16,8 @@ export interface PageStoreLimits {
    * of changed pages may take as much again: so one transaction can change everything.
    */
   readonly allPages: number;
+  /** The size of the page cache, if it is smaller than `allPages`. It never causes a refusal. */
+  readonly cachedPages?: number;
   /** Writers wait for a checkpoint while a start has applied more of the log: see `RepeatedLog`. */
   readonly repeatedLogBytes: number;
 }
@@ -91,7 +93,7 @@ export class PageStore {
     this.limits = { ...defaultLimits, ...limits };
     this.repeatedLog = new RepeatedLog(this.limits.repeatedLogBytes);
     this.memory = new BufferPool(deps);
-    this.memory.mostFrames = this.limits.allPages;
+    this.memory.mostFrames = this.limits.cachedPages ?? this.limits.allPages;
   }
 
   /** How many pages the databases may grow, and how many they may change. */
@@ -123,7 +125,7 @@ export class PageStore {
   /** So many pages have changed since the last checkpoint that writers should wait for the next one. */
   get awaitsCheckpoint(): boolean {
     if (this.repeatedLog.isTooLong) return true;
-    const { allPages } = this.limits;
+    const allPages = this.limits.cachedPages ?? this.limits.allPages;
     const isCrowded = this.memory.dirtyPages > allPages / 2;
     return isCrowded && this.changedPages - this.checkpointedPages > allPages / 4;
   }

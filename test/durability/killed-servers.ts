@@ -1,4 +1,4 @@
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Random } from '../../src/base/random.ts';
 import { startDaemon } from '../support/daemon.ts';
@@ -59,13 +59,29 @@ export class KilledServers {
     await Promise.all(killed.map((member) => this.#startAgain(member)));
   }
 
+  /** Stops a server, and starts it again with an empty data directory. */
+  async replace(index: number): Promise<void> {
+    const member = this.#members[index];
+    if (member === undefined) throw new RangeError(`there is no server ${index}`);
+    const others = this.addresses.filter((_, i) => i !== index);
+    await member.process.stop();
+    rmSync(member.directory, { recursive: true });
+    mkdirSync(member.directory);
+    await this.#startAgain(member, ['--join', others.join()]);
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.processes.map((process) => process.stop()));
   }
 
-  async #startAgain(member: Member): Promise<void> {
+  async #startAgain(member: Member, joining: readonly string[] = []): Promise<void> {
     const { id, directory } = member;
     const { port } = member.process;
-    member.process = await startDaemon({ id, directory, port, flags: this.#flags });
+    member.process = await startDaemon({
+      id,
+      directory,
+      port,
+      flags: [...this.#flags, ...joining],
+    });
   }
 }

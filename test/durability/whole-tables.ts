@@ -195,7 +195,7 @@ async function secondsOf(run: () => Promise<unknown>): Promise<number> {
 }
 
 /** Makes a database with native SQLite. */
-function makeFile(path: string, rowCount: number): void {
+export function makeFile(path: string, rowCount: number): void {
   rmSync(path, { force: true });
   execFileSync('sqlite3', [
     path,

@@ -250,7 +250,7 @@ async function run(parent: MessagePort, { data: port }: RaftProgramData): Promis
   const createTls = tls && loaded && ((events: PeerTlsEvents) => new loaded.PeerTls(tls, events));
   const worker = new RaftWorker(parent, data, createTls);
   collectWhenIdle({ before: () => worker.rest() });
-  if (data.node.raft.isWitness) collectEarly();
+  if (data.garbageBytes !== undefined) collectEarly(data.garbageBytes);
 }
 
 assert(parentPort !== null, 'this file runs as a thread');

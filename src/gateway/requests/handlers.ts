@@ -101,5 +101,31 @@ function unlessWitness<R>(handler: Handler<R>): Handler<R> {
 
 export function handle(session: Session, request: Request): Steps | undefined {
   const handler = handlers[request.kind] as Handler<Request>;
+  if (session.shared.memoryQueue.isHolding && beginsWork(session, request)) {
+    return handleWithMemory(session, request, handler);
+  }
   return handler(session, request);
+}
+
+/** The requests that compile or run SQL. All others need little memory, or belong to operators and servers. */
+const sqlRequests: ReadonlySet<Request['kind']> = new Set([
+  'exec',
+  'execSql',
+  'inspect',
+  'prepare',
+  'query',
+  'querySql',
+  'run',
+  'script',
+] as const);
+
+/** A transaction that has begun is never held back, because its end frees memory and locks. */
+function beginsWork({ open }: Session, { kind }: Request): boolean {
+  return sqlRequests.has(kind) && open?.transaction.state.kind === 'none';
+}
+
+function* handleWithMemory(session: Session, request: Request, handler: Handler<Request>): Steps {
+  yield* session.task.pause((waiter) => session.shared.memoryQueue.wait(waiter), 'notLeader');
+  const steps = handler(session, request);
+  if (steps !== undefined) yield* steps;
 }

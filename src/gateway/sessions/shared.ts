@@ -18,6 +18,7 @@ import { LeaderProof, type ReadProof } from '../reads/read-proof.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import { StatementCaches } from '../statements/statement-cache.ts';
 import { LeaderWatch } from '../waiting/leader-watch.ts';
+import { MemoryQueue } from '../waiting/memory-queue.ts';
 import { ReadyQueue } from '../waiting/ready-queue.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { EngineInUse } from './engine-in-use.ts';
@@ -88,6 +89,7 @@ export class Shared {
   readonly followerReads: FollowerReads;
   readonly leaderWatch: LeaderWatch;
   readonly readyQueue = new ReadyQueue();
+  readonly memoryQueue: MemoryQueue;
   readonly budget: MainThreadBudget;
   readonly statementCaches: StatementCaches;
   readonly readConnectionBudget: ReadConnectionBudget;
@@ -104,6 +106,7 @@ export class Shared {
     this.cluster = deps.cluster;
     this.engine = deps.engine;
     this.clientMemory = deps.clientMemory;
+    this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
     this.onSlowStatement = deps.onSlowStatement;
     this.onTableRebuilt = deps.onTableRebuilt;

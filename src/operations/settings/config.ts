@@ -3,6 +3,7 @@ import { withoutSecrets } from '../../base/secrets.ts';
 import { isToken, type JoinToken, parseToken } from '../../security/certificates/token.ts';
 import { type FileSetting, readConfigFile } from './config-file.ts';
 import { readPath } from './home-path.ts';
+import { divideMemory, type MemoryBudget, smallestMemoryLimit } from './memory-budget.ts';
 import {
   flagOf,
   type SettingName,
@@ -25,6 +26,8 @@ export interface Config extends Settings {
   readonly origins: { readonly [Name in SettingName]: Origin };
   /** The token in --join. `join` has its address instead. */
   readonly joinToken: JoinToken | undefined;
+  /** The memory limit of the cgroup. Only a server that has the process to itself looks for one. */
+  readonly cgroupMemory?: number | undefined;
   /** Sentences about values that may not be the ones that were meant. */
   readonly warnings: readonly string[];
 }
@@ -70,6 +73,7 @@ export function loadConfig(
   }
   if (problems.length === 0) {
     deriveSettings(values as unknown as DerivedSettings, problems);
+    fitIntoMemoryLimit(values, origins, problems);
     checkTogether(values as unknown as Settings, problems);
   }
   if (problems.length > 0) throw new UsageError(withoutSecrets(listed(problems)));
@@ -139,6 +143,28 @@ function deriveSettings(settings: DerivedSettings, problems: string[]): void {
   if (isUsed && settings.tlsCert === undefined) settings.tlsDir ??= beside;
 }
 
+/** Lowers the defaults that would not fit into --memory-limit. What the operator has set stays. */
+function fitIntoMemoryLimit(
+  values: Record<string, unknown>,
+  origins: Readonly<Record<string, Origin>>,
+  problems: string[],
+): void {
+  const { memory, memoryLimit } = values as unknown as Settings;
+  if (memoryLimit === undefined) return;
+  const smallest = smallestMemoryLimit(memory);
+  if (memoryLimit < smallest) {
+    const { print } = settingOf('memoryLimit').kind;
+    const isForCache = smallest > smallestMemoryLimit(undefined);
+    const beside = isForCache ? ` for --memory ${print(memory)}` : '';
+    problems.push(
+      `--memory-limit ${print(memoryLimit)} is too small${beside}: the smallest limit that works is ${print(smallest)}`,
+    );
+  }
+  for (const [name, most] of Object.entries(divideMemory(memoryLimit, memory).clients)) {
+    if (origins[name] === 'default') values[name] = Math.min(Number(values[name]), most);
+  }
+}
+
 /** Checks the rules that involve several settings. */
 function checkTogether(settings: Settings, problems: string[]): void {
   if (settings.snapshotTrailing < settings.snapshotThreshold) {
@@ -191,4 +217,25 @@ function listed(problems: readonly string[]): string {
 /** The election timeout. It is 15 times the network latency, as in C dqlite. */
 export function electionTimeoutMs({ networkLatency }: Config): number {
   return 15 * networkLatency;
+}
+
+/** How the server divides --memory-limit, or else the limit of its cgroup. Undefined: it has neither. */
+export function memoryBudget({
+  cgroupMemory,
+  memory,
+  memoryLimit,
+}: Config): MemoryBudget | undefined {
+  const limitBytes = memoryLimit ?? cgroupMemory;
+  return limitBytes === undefined ? undefined : divideMemory(limitBytes, memory);
+}
+
+/**
+ * The resident memory near which the server refuses work. An embedded server has no such limit,
+ * because the memory of its process also belongs to the application.
+ */
+export function enforcedMemoryLimit(server: {
+  readonly config: Config;
+  readonly isEmbedded?: boolean | undefined;
+}): number | undefined {
+  return server.isEmbedded === true ? undefined : server.config.memoryLimit;
 }

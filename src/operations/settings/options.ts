@@ -1,5 +1,6 @@
 import { backupSettings } from './backup-settings.ts';
 import { clusterSettings } from './cluster-settings.ts';
+import { leastMemoryLimit } from './memory-budget.ts';
 import { securitySettings } from './security-settings.ts';
 import {
   address,
@@ -239,12 +240,20 @@ export const settings = {
     doc: 'Largest number of databases',
     note: 'One that was only opened does not count. Each takes about 20 KB of memory, and its contents.',
   }),
+  memoryLimit: optional({
+    // `loadConfig` checks the lower bound, because it depends on --memory.
+    kind: { ...size(leastMemoryLimit, 2 ** 44), read: size(0, 2 ** 44).read },
+    unset: 'none; the server sizes itself for the limit of its cgroup',
+    group: 'limits',
+    doc: 'Memory for the whole process; near this limit new requests wait, and then fail',
+    note: 'It lowers the defaults of --memory, --sql-threads and several limits on clients: see [the memory limit](operations.md#the-memory-limit).',
+  }),
   memory: optional({
     kind: size(1024 ** 2, 2 ** 44),
-    unset: 'half of the memory of the machine or the container; 16 MiB on a witness',
+    unset: 'half of the memory of the machine, or a share of the memory limit; 16 MiB on a witness',
     group: 'limits',
     doc: 'Memory for pages of databases; pages that do not fit are read from the disk when somebody needs them',
-    note: 'A small write fails if the pages that changed since the last checkpoint would take twice this memory. Besides, a server takes about 350 MiB: give less on a small machine.',
+    note: 'A small write fails if the pages that changed since the last checkpoint would take twice this memory. To bound the whole process, set --memory-limit instead.',
   }),
   maxDatabaseSize: optional({
     kind: size(65_536, 2 ** 44),

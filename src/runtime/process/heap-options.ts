@@ -6,6 +6,8 @@ import { setFlagsFromString } from 'node:v8';
  * second: both threads would collect every second, for 10 to 30 ms.
  */
 const growth = '--heap-growing-percent=350';
+/** Under a low memory limit the heaps must stay close to their live data instead. */
+const smallGrowth = '--heap-growing-percent=50';
 
 /**
  * V8 forgets the layout of a class when two collections have found no object of it, and drops all optimized code that uses the class. An
@@ -40,6 +42,8 @@ export const heapOptions: readonly string[] = [
  * Call it after the start. Node.js has its own modules in compiled form, but V8 takes them only as long as its options are those with
  * which they were compiled. Otherwise it compiles them again on each thread, for 50 ms.
  */
-export function setHeapOptions(): void {
-  for (const option of heapOptions) setFlagsFromString(option);
+export function setHeapOptions(hasSmallHeaps = false): void {
+  for (const option of heapOptions) {
+    setFlagsFromString(option === growth && hasSmallHeaps ? smallGrowth : option);
+  }
 }

@@ -3,8 +3,6 @@ import { collectGarbage } from './idle-garbage.ts';
 
 /** How often a thread looks at its buffers. */
 const lookEveryMs = 50;
-/** By itself V8 waits for 64 MiB of new buffers, on each thread. */
-const mostNewBytes = 12 * 1024 ** 2;
 
 /** Keeps the young generation of all threads at its first size. It would grow to 32 MiB each. */
 export function keepYoungHeapSmall(): void {
@@ -13,9 +11,10 @@ export function keepYoungHeapSmall(): void {
 
 /**
  * Collects the garbage of this thread early, for a server that has little memory and can afford the time.
+ * @param mostNewBytes how many new buffers start a collection. By itself V8 waits for 64 MiB, on each thread
  * @param after called after each collection
  */
-export function collectEarly(after?: () => void): void {
+export function collectEarly(mostNewBytes: number, after?: () => void): void {
   let leastBytes = Number.POSITIVE_INFINITY;
   const look = async (): Promise<void> => {
     const bytes = getHeapStatistics().external_memory;

@@ -11,6 +11,7 @@ import type { PageStoreLimits } from '../../vfs/page-store.ts';
 import { SharedPages } from '../../vfs/pool/shared-pages.ts';
 import { threadStore } from '../../vfs/versions/database-view.ts';
 import { collectWhenIdle } from '../process/idle-garbage.ts';
+import { type SharedHeadroom, takeHeadroom } from '../process/shared-headroom.ts';
 import { type CompiledEngine, loadEngine } from './engine-loader.ts';
 import { SliceGate } from './slice-gate.ts';
 import { statementPriority } from './statement-priority.ts';
@@ -20,6 +21,8 @@ export interface SqlThreadData {
   readonly engine: CompiledEngine;
   readonly limits: Partial<EngineLimits>;
   readonly pageLimits: PageStoreLimits;
+  /** Undefined: the process has no memory limit to enforce. */
+  readonly headroom?: SharedHeadroom | undefined;
   /** Where the thread puts what does not fit into the memory. */
   readonly directory: string;
   /** See `sliceWord`. */
@@ -37,11 +40,12 @@ const cachePages = 2048;
 
 /** An SQL thread. */
 function run(port: MessagePort, data: SqlThreadData): void {
-  const { directory, engine, limits, pageLimits } = data;
+  const { directory, engine, headroom, limits, pageLimits } = data;
   system.setThreadPriority(statementPriority);
   const post = (message: SqlWorkerMessage): void => port.postMessage(message);
   const slice = new SliceGate(data.slice);
-  const all = { ...limits, cachePages, readerCachePages: cachePages, countsMemory: true };
+  const mayGrow = headroom && ((bytes: number) => takeHeadroom(headroom, bytes));
+  const all = { ...limits, mayGrow, cachePages, readerCachePages: cachePages, countsMemory: true };
   const runner = new StatementRunner({
     engine: loadEngine(engine, all, () => new NodeScratchFile(directory))(),
     store: threadStore(pageLimits, crc),

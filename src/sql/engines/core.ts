@@ -133,6 +133,11 @@ export class SqliteCore {
     this.chance = new RepeatableHost(host);
     const space = new TemporarySpace(limits.temporaryBytes, limits.temporaryUse);
     if (limits.countsMemory) memory.growWithin(space);
+    memory.mayGrow = (moreBytes, sizeBytes) => {
+      const isAllowed = limits.mayGrow?.(moreBytes, sizeBytes) ?? true;
+      if (!isAllowed) space.refuse('memoryLimit');
+      return isAllowed;
+    };
     this.vfs = new Vfs(space, build.batchAtomic ? batchAtomic : 0);
     this.vfs.attach(memory);
     if (host.openScratchFile !== undefined) {

@@ -16,6 +16,8 @@ export interface EngineLimits {
   readonly temporaryFileBytes: number;
   /** What the engine's own memory grows by counts as temporary, too. For an engine that only runs long statements. */
   readonly countsMemory: boolean;
+  /** Whether the engine's memory may grow by `moreBytes` to `sizeBytes`. Otherwise the statement fails with `memoryLimit`. */
+  readonly mayGrow?: ((moreBytes: number, sizeBytes: number) => boolean) | undefined;
   /**
    * The page cache of a session's SQL connection. It is small, because there may be ten thousand idle connections, and a page
    * that is not in the cache costs less than a microsecond.

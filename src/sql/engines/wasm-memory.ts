@@ -11,6 +11,8 @@ const smallestStepBytes = 16 * 1024 * 1024;
 export class WasmMemory implements LinearMemory {
   /** The memory itself, for other WebAssembly modules that use it. */
   readonly shared: WebAssembly.Memory;
+  /** See `EngineLimits`. */
+  mayGrow: (moreBytes: number, sizeBytes: number) => boolean = () => true;
   readonly #limitBytes: number;
   #bytes: Uint8Array;
   #view: DataView;
@@ -98,6 +100,7 @@ export class WasmMemory implements LinearMemory {
 
   #tryGrow(sizeBytes: number): boolean {
     const missing = sizeBytes - this.shared.buffer.byteLength;
+    if (!this.mayGrow(missing, sizeBytes)) return false;
     if (this.#space?.take(missing) === false) return false;
     try {
       this.shared.grow(Math.ceil(missing / pageBytes));

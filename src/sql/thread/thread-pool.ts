@@ -1,4 +1,4 @@
-import type { Clock } from '../../base/clock.ts';
+import type { Clock, Timer } from '../../base/clock.ts';
 import type { ErrorName } from '../../base/errors.ts';
 import type { Spill } from '../../vfs/backing/transaction-source.ts';
 import type { PageStore } from '../../vfs/page-store.ts';
@@ -38,6 +38,8 @@ export interface ThreadPoolDependencies {
   readonly hasRequests?: () => boolean;
   /** How many threads without a statement wait a minute for the next one. Default: one */
   readonly waitingThreads?: number;
+  /** Whether there is memory for another thread beside `size` others. Default: always */
+  readonly hasMemory?: (size: number) => boolean;
 }
 
 /**
@@ -53,6 +55,9 @@ const stopWithinMs = { usual: 50, readInTransaction: 5000 } as const;
 const idleMs = { many: 10_000, some: 60_000 } as const;
 /** An idle thread also ends when it keeps more free memory than this: 32 MiB. */
 const mostKeptSlabs = 32;
+
+/** How soon the pool checks again whether there is memory for another thread. */
+const memoryRetryMs = 100;
 
 /** The part of all threads that only clients without a thread can get. */
 const reservedShare = 1 / 4;
@@ -77,6 +82,8 @@ export class ThreadPool implements SqlThreads {
   /** Closes spill files whose pages were never published, because the client has gone. */
   readonly #unused = new FinalizationRegistry<Spill>((spill) => spill.close());
   readonly #slices: TimeSlices;
+  /** Tries again to start a thread for which there was no memory. */
+  #retry: Timer | undefined;
   #newestIsNext = true;
   #lastDatabase = 0;
   #lastId = 0;
@@ -112,7 +119,16 @@ export class ThreadPool implements SqlThreads {
     return this.#texts.wasLong(statement);
   }
 
+  /** Ends the threads that have run statements and have none now, and so frees their memory. */
+  retireIdle(): void {
+    for (const thread of [...this.#threads]) {
+      if (thread.job === undefined && thread.statement !== undefined) this.#retire(thread);
+    }
+    this.#dispatch();
+  }
+
   close(): void {
+    this.#retry?.cancel();
     this.#slices.close();
     for (const thread of [...this.#threads, ...this.#retired]) {
       // The process ends only when no timer is left.
@@ -138,7 +154,12 @@ export class ThreadPool implements SqlThreads {
     }
     const isWanted = free.length === 0 && (this.#threads.size > 0 || this.#queue.size > 0);
     const mayStart = this.#starting === undefined && this.#threads.size < this.#deps.maxThreads;
-    if (isWanted && mayStart) this.#start();
+    if (!isWanted || !mayStart) return;
+    if (this.#deps.hasMemory?.(this.#threads.size) ?? true) this.#start();
+    else if (this.#queue.size > 0) {
+      this.#retry?.cancel();
+      this.#retry = this.#deps.clock.after(memoryRetryMs, () => this.#dispatch());
+    }
   }
 
   /**

@@ -24,7 +24,7 @@ export function endUse({ all, own }: SharedUse): void {
 }
 
 /** Why there is no capacity for temporary data. These are names of errors. */
-export type TemporaryRefusal = 'temporaryMemoryFull' | 'temporaryDiskFull';
+export type TemporaryRefusal = 'temporaryMemoryFull' | 'temporaryDiskFull' | 'memoryLimit';
 
 /** How a space keeps the files for which there is no memory. */
 export interface FilesOnDisk {

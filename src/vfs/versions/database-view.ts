@@ -63,7 +63,7 @@ export function threadStore(
   const forCopies = new PageStore(limits);
   // The main thread decides whether a statement may write.
   forCopies.leading = true;
-  const memory = new TransactionBuffer(limits.allPages, checksum);
+  const memory = new TransactionBuffer(limits.cachedPages ?? limits.allPages, checksum);
   return { limits, memory, leading: true, forCopies };
 }
 

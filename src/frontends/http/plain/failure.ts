@@ -53,7 +53,11 @@ export function failureOf(error: unknown, details: HttpError['details'] = {}): H
   if (error instanceof HttpError) return error;
   const { code, extended_code, message } = toldError(error, false);
   // SQLITE_FULL also stands for limits that the request has exceeded, which no later attempt cures.
-  const status = message === errorTable.diskFull.message ? 503 : statusOf(code);
+  // The server's memory, on the other hand, may be free again a moment later.
+  const isPassing = [errorTable.diskFull, errorTable.memoryLimit].some(
+    (row) => row.message === message,
+  );
+  const status = isPassing ? 503 : statusOf(code);
   return new HttpError(status, extended_code ?? code, message, details);
 }
 

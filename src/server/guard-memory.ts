@@ -1,0 +1,50 @@
+import type { MemoryQueue } from '../gateway/waiting/memory-queue.ts';
+import { loadNativeAddon } from '../native/addon.ts';
+import { system } from '../native/system.ts';
+import { seldom } from '../operations/observe/warnings.ts';
+import { enforcedMemoryLimit, memoryBudget } from '../operations/settings/config.ts';
+import { collectGarbage } from '../runtime/process/idle-garbage.ts';
+import { MemoryGuard } from '../runtime/process/memory-guard.ts';
+import { nodeClock } from '../runtime/process/node-clock.ts';
+import type { ThreadPool } from '../sql/thread/thread-pool.ts';
+import type { PageStore } from '../vfs/page-store.ts';
+import type { DaemonDependencies } from './daemon-dependencies.ts';
+
+/** The modules that can give memory back, or stop asking for more. */
+interface GuardedModules {
+  readonly queue: MemoryQueue;
+  readonly store: PageStore;
+  readonly threads: ThreadPool;
+}
+
+/** Starts watching the memory of the process. Undefined: it has no limit, or is an application's. */
+export function guardMemory(
+  deps: DaemonDependencies,
+  { queue, store, threads }: GuardedModules,
+): MemoryGuard | undefined {
+  const { config, isEmbedded, logger } = deps;
+  const budget = memoryBudget(config);
+  if (budget === undefined) return undefined;
+  const { cacheBytes, limitBytes } = budget;
+  const from = config.memoryLimit === undefined ? 'cgroup' : '--memory-limit';
+  logger.info({ limitBytes, from, cacheBytes }, 'sized for a memory limit');
+  if (isEmbedded === true) return undefined;
+  return new MemoryGuard({
+    clock: nodeClock,
+    limitBytes,
+    residentBytes: () => system.residentBytes(),
+    reclaim: async () => {
+      threads.retireIdle();
+      store.memory.frames.dropSpares();
+      await collectGarbage();
+      loadNativeAddon().addon?.releaseFreeMemory();
+    },
+    queue: enforcedMemoryLimit(deps) === undefined ? undefined : queue,
+    onThrottle: seldom((residentBytes) =>
+      logger.warn(
+        { residentBytes, limitBytes },
+        'memory is nearly used up, so new requests wait: see --memory-limit',
+      ),
+    ),
+  });
+}
