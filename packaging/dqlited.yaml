@@ -16,3 +16,7 @@
 
 # The longest usual time for a message between two servers, in milliseconds. It must be the same on all servers.
 # network-latency: 200
+
+# Memory for the whole server. Near this limit requests wait, and then fail. Without it the server sizes itself for the
+# unit's MemoryMax, or else keeps pages in up to half of the machine's memory.
+# memory-limit: 1GiB

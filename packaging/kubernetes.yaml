@@ -99,7 +99,8 @@ spec:
             periodSeconds: 5
           resources:
             requests: { cpu: 250m, memory: 2Gi }
-            # The server keeps pages in half of this memory. Without a limit it would count on half of the node's.
+            # The server sizes its cache and buffers for this limit. Without one it would count on half of the node's memory.
+            # With DQLITED_MEMORY_LIMIT at the same value, it also refuses work before the kernel would kill it.
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false

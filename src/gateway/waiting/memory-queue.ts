@@ -7,6 +7,8 @@ export const memoryWaitMs = 5000;
 
 /** Holds back new requests while the process is near its memory limit. */
 export class MemoryQueue {
+  /** Asked before each request, because a burst of them can fill the memory within one turn. */
+  isMemoryShort: () => boolean = () => false;
   readonly #clock: Clock;
   /** The oldest comes first. */
   readonly #waits = new Set<Wait & Waiter>();
@@ -18,6 +20,7 @@ export class MemoryQueue {
 
   /** New requests have to call `wait`. */
   get isHolding(): boolean {
+    this.#isHolding ||= this.isMemoryShort();
     return this.#isHolding;
   }
 
@@ -38,9 +41,11 @@ export class MemoryQueue {
    */
   release(count: number): void {
     if (!this.#isHolding) return;
-    const waits = [...this.#waits];
-    this.#isHolding = waits.length > count;
-    for (const wait of waits.slice(0, count)) wait.resume();
+    for (const wait of [...this.#waits].slice(0, count)) {
+      if (this.isMemoryShort()) return;
+      wait.resume();
+    }
+    this.#isHolding = this.#waits.size > 0;
   }
 }
 

@@ -77,7 +77,7 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
       maxReturningSize: share(32),
       maxStatementSize: share(40),
       maxSubscriptions: count(8, 40 * KIB),
-      maxValueSize: share(16),
+      maxValueSize: share(20),
       sqlThreads: Math.max(2, count(1, 80 * MIB)),
     },
   };

@@ -2,8 +2,10 @@ import type { Clock, Timer } from '../../base/clock.ts';
 
 /** How often the guard reads the resident memory of the process. */
 export const guardIntervalMs = 25;
+/** Requests share a reading for this long, because each costs several system calls. */
+const readingLastsMs = 1;
 /** Giving memory back costs CPU time, so the guard pauses this long between two attempts. */
-const reclaimIntervalMs = 250;
+const reclaimPauseMs = { usual: 1000, urgent: 100 } as const;
 /** Requests that leave the queue in one interval once there is room again. */
 const releasedTogether = 64;
 
@@ -12,10 +14,17 @@ export const memoryMarks = {
   /** Give back the memory that nothing needs. */
   reclaim: 0.7,
   /** Admit one request per interval, and do not let SQLite's heaps grow. */
-  throttle: 0.85,
+  throttle: 0.8,
   /** Admit no request. The rest is for work that cannot be refused, such as replication. */
-  stop: 0.93,
+  stop: 0.88,
 } as const;
+
+/** See `MemoryQueue`. */
+interface GuardedQueue {
+  isMemoryShort: () => boolean;
+  hold(count: number): void;
+  release(count: number): void;
+}
 
 /** The dependencies of `MemoryGuard`. */
 export interface MemoryGuardDependencies {
@@ -25,7 +34,7 @@ export interface MemoryGuardDependencies {
   /** Frees garbage, idle threads and spare buffers. */
   readonly reclaim: () => Promise<void>;
   /** Where requests wait. Undefined: the server holds back none. */
-  readonly queue: { hold(count: number): void; release(count: number): void } | undefined;
+  readonly queue: GuardedQueue | undefined;
   /** Called in each interval in which requests are held back. */
   readonly onThrottle: (residentBytes: number) => void;
 }
@@ -34,10 +43,15 @@ export interface MemoryGuardDependencies {
 export class MemoryGuard {
   readonly #deps: MemoryGuardDependencies;
   #timer: Timer;
-  #nextReclaimAt = Number.NEGATIVE_INFINITY;
+  #reclaimedAt = Number.NEGATIVE_INFINITY;
+  #readAt = Number.NEGATIVE_INFINITY;
+  #lastBytes = 0;
 
   constructor(deps: MemoryGuardDependencies) {
     this.#deps = deps;
+    if (deps.queue !== undefined) {
+      deps.queue.isMemoryShort = () => this.#resident() >= memoryMarks.throttle * deps.limitBytes;
+    }
     this.#timer = deps.clock.after(guardIntervalMs, () => this.#check());
   }
 
@@ -45,12 +59,24 @@ export class MemoryGuard {
     this.#timer.cancel();
   }
 
+  #resident(): number {
+    const now = this.#deps.clock.now();
+    if (now - this.#readAt >= readingLastsMs) {
+      this.#readAt = now;
+      this.#lastBytes = this.#deps.residentBytes();
+    }
+    return this.#lastBytes;
+  }
+
   #check(): void {
-    const { clock, limitBytes, onThrottle, queue, residentBytes } = this.#deps;
+    const { clock, limitBytes, onThrottle, queue } = this.#deps;
     this.#timer = clock.after(guardIntervalMs, () => this.#check());
-    const bytes = residentBytes();
+    const bytes = this.#resident();
     const share = bytes / limitBytes;
-    if (share >= memoryMarks.reclaim && clock.now() >= this.#nextReclaimAt) void this.#reclaim();
+    // A server may stay above the first mark for good, and should not spend its time collecting.
+    const pauseMs = share >= memoryMarks.throttle ? reclaimPauseMs.urgent : reclaimPauseMs.usual;
+    const isDue = clock.now() - this.#reclaimedAt >= pauseMs;
+    if (share >= memoryMarks.reclaim && isDue) void this.#reclaim();
     if (queue === undefined) return;
     if (share < memoryMarks.throttle) {
       queue.release(releasedTogether);
@@ -61,11 +87,8 @@ export class MemoryGuard {
   }
 
   async #reclaim(): Promise<void> {
-    const { clock, limitBytes, reclaim, residentBytes } = this.#deps;
-    this.#nextReclaimAt = Number.POSITIVE_INFINITY;
-    await reclaim();
-    // A server may stay above the first mark for good, and should not spend its time collecting.
-    const isUrgent = residentBytes() >= memoryMarks.throttle * limitBytes;
-    this.#nextReclaimAt = clock.now() + (isUrgent ? 1 : 8) * reclaimIntervalMs;
+    this.#reclaimedAt = Number.POSITIVE_INFINITY;
+    await this.#deps.reclaim();
+    this.#reclaimedAt = this.#deps.clock.now();
   }
 }

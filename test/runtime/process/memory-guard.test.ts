@@ -1,0 +1,45 @@
+import t from 'tap';
+import { MemoryQueue, memoryWaitMs } from '../../../src/gateway/waiting/memory-queue.ts';
+import { guardIntervalMs, MemoryGuard } from '../../../src/runtime/process/memory-guard.ts';
+import { TestClock } from '../../cluster/peers/peer-world.ts';
+
+t.test('near the limit requests slow down, then stop and fail, and then go on', async (t) => {
+  const clock = new TestClock();
+  const queue = new MemoryQueue(clock);
+  const outcomes: string[] = [];
+  let resident = 50;
+  let reclaims = 0;
+  const guard = new MemoryGuard({
+    clock,
+    queue,
+    limitBytes: 100,
+    residentBytes: () => resident,
+    reclaim: async () => void reclaims++,
+    onThrottle: () => {},
+  });
+  t.teardown(() => guard.stop());
+  const wait = (name: string) =>
+    queue.wait({
+      resume: () => outcomes.push(name),
+      fail: ({ code }) => outcomes.push(`${name}: ${code}`),
+    });
+  const runAt = async (bytes: number, ms = guardIntervalMs) => {
+    resident = bytes;
+    await clock.advance(ms);
+    return outcomes.splice(0);
+  };
+
+  await runAt(50);
+  t.same([reclaims, queue.isHolding], [0, false]);
+  await runAt(75);
+  t.same([reclaims, queue.isHolding], [1, false]);
+  await runAt(85);
+  t.ok(queue.isHolding);
+  wait('gone').cancel();
+  for (const name of ['a', 'b']) wait(name);
+  t.same(await runAt(85), ['a']);
+  t.same(await runAt(95, memoryWaitMs), ['b: memoryLimit']);
+  for (const name of ['c', 'd']) wait(name);
+  t.same(await runAt(60), ['c', 'd']);
+  t.notOk(queue.isHolding);
+});
