@@ -382,9 +382,15 @@ export interface ServerSettings {
    */
   readonly maxDatabases?: number;
   /**
+   * Memory for the whole process; near this limit new requests wait, and then fail.
+   * It lowers the defaults of --memory, --sql-threads and several limits on clients: see [the memory limit](operations.md#the-memory-limit).
+   * Default: none; the server sizes itself for the limit of its cgroup
+   */
+  readonly memoryLimit?: number | string;
+  /**
    * Memory for pages of databases; pages that do not fit are read from the disk when somebody needs them.
-   * A small write fails if the pages that changed since the last checkpoint would take twice this memory. Besides, a server takes about 350 MiB: give less on a small machine.
-   * Default: half of the memory of the machine or the container; 16 MiB on a witness
+   * A small write fails if the pages that changed since the last checkpoint would take twice this memory. To bound the whole process, set --memory-limit instead.
+   * Default: half of the memory of the machine, or a share of the memory limit; 16 MiB on a witness
    */
   readonly memory?: number | string;
   /**

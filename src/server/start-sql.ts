@@ -58,6 +58,9 @@ export function startSql(
       processors: availableParallelism(),
       hasRequests: busySinceLastCall(),
       waitingThreads: Math.min(availableParallelism(), mostWaitingProcessors) + 1,
+      isMemoryShort: () =>
+        enforcedBytes !== undefined &&
+        system.residentBytes() >= memoryMarks.throttle * enforcedBytes,
       // Threads beyond the budget's share start only while the process has memory to spare.
       hasMemory: (size) =>
         budget === undefined ||

@@ -40,6 +40,8 @@ export interface ThreadPoolDependencies {
   readonly waitingThreads?: number;
   /** Whether there is memory for another thread beside `size` others. Default: always */
   readonly hasMemory?: (size: number) => boolean;
+  /** While this is true, a statement begins only if no other one is running. Default: never */
+  readonly isMemoryShort?: () => boolean;
 }
 
 /**
@@ -143,6 +145,10 @@ export class ThreadPool implements SqlThreads {
   #dispatch(arrived?: ThreadJob): void {
     const free = [...this.#threads].filter(({ job, ready }) => ready && job === undefined);
     for (let [thread] = free; thread !== undefined; [thread] = free) {
+      if (this.#mustWaitForMemory()) {
+        this.#dispatchLater();
+        break;
+      }
       // What waits gets the thread that is starting. The last free one is for a statement that may be short.
       const isKept = free.length === 1 && this.#starting !== undefined;
       const job = this.#takeNext((one) => !isKept || one.isShort || one === arrived);
@@ -156,10 +162,17 @@ export class ThreadPool implements SqlThreads {
     const mayStart = this.#starting === undefined && this.#threads.size < this.#deps.maxThreads;
     if (!isWanted || !mayStart) return;
     if (this.#deps.hasMemory?.(this.#threads.size) ?? true) this.#start();
-    else if (this.#queue.size > 0) {
-      this.#retry?.cancel();
-      this.#retry = this.#deps.clock.after(memoryRetryMs, () => this.#dispatch());
-    }
+    else if (this.#queue.size > 0) this.#dispatchLater();
+  }
+
+  #mustWaitForMemory(): boolean {
+    if (this.#queue.size === 0 || this.#deps.isMemoryShort?.() !== true) return false;
+    return [...this.#threads].some(({ job }) => job?.running === true);
+  }
+
+  #dispatchLater(): void {
+    this.#retry?.cancel();
+    this.#retry = this.#deps.clock.after(memoryRetryMs, () => this.#dispatch());
   }
 
   /**

@@ -13,13 +13,16 @@ t.test('a limit that cannot work is refused with the smallest one that can', asy
   t.equal(memoryForData(withCache('1312MiB')), 1024 * MIB);
 });
 
-t.test('a limit lowers defaults, never raises them, and leaves explicit settings alone', async (t) => {
-  const config = loadConfig({ memoryLimit: '512MiB', maxValueSize: '100MiB' }, {});
-  t.has(config, { sqlThreads: 4, maxClientMemory: 40 * MIB, maxValueSize: 100 * MIB });
-  t.equal(memoryForData(config), 80 * MIB);
-  const large = loadConfig({ memoryLimit: '1TiB' }, {});
-  t.same(sessionLimits(large), sessionLimits(loadConfig({}, {})));
-});
+t.test(
+  'a limit lowers defaults, never raises them, and leaves explicit settings alone',
+  async (t) => {
+    const config = loadConfig({ memoryLimit: '512MiB', maxValueSize: '100MiB' }, {});
+    t.has(config, { sqlThreads: 4, maxClientMemory: 40 * MIB, maxValueSize: 100 * MIB });
+    t.equal(memoryForData(config), 80 * MIB);
+    const large = loadConfig({ memoryLimit: '1TiB' }, {});
+    t.same(sessionLimits(large), sessionLimits(loadConfig({}, {})));
+  },
+);
 
 t.test('the limit of a cgroup shrinks the cache, but no limit on clients', async (t) => {
   const plain = loadConfig({}, {});

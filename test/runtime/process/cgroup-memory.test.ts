@@ -17,14 +17,17 @@ t.test('cgroup v2: the lowest limit of the group and its ancestors counts', asyn
   t.equal(limitWith('0::/\n', { 'memory.max': '512\n' }), 512);
 });
 
-t.test('cgroup v1: only the memory controller counts, also at the root of a container', async (t) => {
-  const groups = '5:cpu,cpuacct:/other\n4:memory:/docker/abc\n0::/\n';
-  t.equal(limitWith(groups, { 'memory/docker/abc/memory.limit_in_bytes': '512\n' }), 512);
-  t.equal(limitWith(groups, { 'memory/memory.limit_in_bytes': '600\n' }), 600);
-  t.equal(limitWith(groups, { 'memory/other/memory.limit_in_bytes': '600\n' }), undefined);
-  const unlimited = { 'memory/memory.limit_in_bytes': '9223372036854771712\n' };
-  t.equal(limitWith(groups, unlimited), undefined);
-});
+t.test(
+  'cgroup v1: only the memory controller counts, also at the root of a container',
+  async (t) => {
+    const groups = '5:cpu,cpuacct:/other\n4:memory:/docker/abc\n0::/\n';
+    t.equal(limitWith(groups, { 'memory/docker/abc/memory.limit_in_bytes': '512\n' }), 512);
+    t.equal(limitWith(groups, { 'memory/memory.limit_in_bytes': '600\n' }), 600);
+    t.equal(limitWith(groups, { 'memory/other/memory.limit_in_bytes': '600\n' }), undefined);
+    const unlimited = { 'memory/memory.limit_in_bytes': '9223372036854771712\n' };
+    t.equal(limitWith(groups, unlimited), undefined);
+  },
+);
 
 t.test('a system without cgroups has no limit', async (t) => {
   t.equal(limitWith('', {}), undefined);
