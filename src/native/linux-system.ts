@@ -22,6 +22,7 @@ export const linuxSystem: OperatingSystem = {
   activityOf,
   openThreadTimes,
   residentBytes: () => process.memoryUsage.rss(),
+  cgroupsFile: '/proc/self/cgroup',
   descriptors,
   descriptorsBelow: (folder) =>
     descriptors().filter((descriptor) => targetOf(descriptor).startsWith(`${folder}/`)),

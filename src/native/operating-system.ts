@@ -16,6 +16,8 @@ export interface OperatingSystem {
   openThreadTimes(): { read(): ThreadTimes; close(): void } | undefined;
   /** The memory that this process has. */
   residentBytes(): number;
+  /** The file that lists the cgroups of this process. Undefined: this system has none. */
+  readonly cgroupsFile?: string;
   /** The open files and sockets of this process. */
   descriptors(): number[];
   /** The descriptors of the files below a folder. */

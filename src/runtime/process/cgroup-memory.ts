@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { posix } from 'node:path';
+import { system } from '../../native/system.ts';
 
 /** Where each version of cgroups is mounted, and which of its files hold a limit on memory. */
 const versions = {
@@ -18,7 +19,8 @@ export function cgroupMemoryLimit(
   read: (path: string) => string = readIfPossible,
   machineBytes: number = totalmem(),
 ): number | undefined {
-  const limits = read('/proc/self/cgroup')
+  if (system.cgroupsFile === undefined) return undefined;
+  const limits = read(system.cgroupsFile)
     .split('\n')
     .flatMap(limitFilesOf)
     .map((path) => Number(read(path)))
