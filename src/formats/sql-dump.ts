@@ -1,3 +1,4 @@
+import { hasKeyword } from '../base/sql-kinds.ts';
 import { statementSpans } from '../base/sql-statements.ts';
 import type { Value } from '../protocol/values.ts';
 import { isOneOf, quotedName, quotedText } from './sql-names.ts';
@@ -57,8 +58,7 @@ async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<
   await source.query(
     `SELECT type, name, sql, type = 'table' AND rootpage = 0 FROM sqlite_schema AS entry
      WHERE sql NOT NULL AND (${isWanted('tbl_name')}
-       OR name = 'sqlite_sequence' AND EXISTS (
-         SELECT 1 FROM sqlite_schema WHERE ${isWanted('name')} AND sql LIKE '%AUTOINCREMENT%')
+       OR name = 'sqlite_sequence'
        OR EXISTS (SELECT 1 FROM sqlite_schema AS owner WHERE type = 'table' AND rootpage = 0 AND ${isWanted('name')}
          AND substr(entry.name, 1, length(owner.name) + 1) = owner.name || '_'))
      ORDER BY type <> 'table', name = 'sqlite_sequence', rowid`,
@@ -67,7 +67,12 @@ async function schemaOf(source: DumpSource, tables: readonly string[]): Promise<
       entries.push({ type, name, sql, isVirtual: isVirtual === '1' });
     },
   );
-  return entries;
+  // sqlite_sequence outlives the last AUTOINCREMENT table, but only such a table creates it in a load.
+  const hasSequence = entries.some(
+    ({ isVirtual, sql, type }) =>
+      type === 'table' && !isVirtual && hasKeyword(sql, 'AUTOINCREMENT'),
+  );
+  return entries.filter(({ name }) => hasSequence || name !== 'sqlite_sequence');
 }
 
 function creationOf({ isVirtual, name, sql }: SchemaEntry, tables: readonly string[]): string {
@@ -113,7 +118,7 @@ async function dumpRows(
   await source.query(
     `SELECT ${columns.map(literalOf).join(', ')} FROM main.${quotedName(table)} NOT INDEXED WHERE ${filter}`,
     (row) => {
-      const literals = row.flatMap((value) => [comma, value.type === 'blob' ? value.value : comma]);
+      const literals = row.flatMap((value) => [comma, literalIn(value)]);
       return source.write(Buffer.concat([start, ...literals.slice(1), endOfRow]));
     },
     true,
@@ -157,12 +162,19 @@ const endOfRow = Buffer.from(');\n');
 
 /**
  * SQLite writes the literal, and sends it as a blob, so that bytes that are not UTF-8 stay as they are. A text with a zero byte has no
- * literal, and `sqlite3` would drop a carriage return at the end of a line.
+ * literal, and `sqlite3` would drop a carriage return at the end of a line. A zero is sent as a float, because `quote` drops its sign.
  */
 function literalOf(column: string): string {
   const bytes = `CAST(${column} AS BLOB)`;
   const isFragile = `typeof(${column}) = 'text' AND (instr(${bytes}, x'00') OR instr(${bytes}, x'0d'))`;
-  return `CAST(iif(${isFragile}, 'CAST(' || quote(${bytes}) || ' AS TEXT)', quote(${column})) AS BLOB)`;
+  const literal = `iif(${isFragile}, 'CAST(' || quote(${bytes}) || ' AS TEXT)', quote(${column}))`;
+  return `iif(typeof(${column}) = 'real' AND ${column} = 0, ${column}, CAST(${literal} AS BLOB))`;
+}
+
+/** The bytes for a value that `literalOf` has selected. */
+function literalIn(value: Value): Uint8Array {
+  if (value.type === 'blob') return value.value;
+  return Buffer.from(value.type === 'float' && Object.is(value.value, -0) ? '-0.0' : '0.0');
 }
 
 function textIn(value: Value | undefined): string {

@@ -66,6 +66,30 @@ t.test(
   },
 );
 
+t.test(
+  'a dump loads without its last AUTOINCREMENT table, and keeps the sign of zero',
+  async (t) => {
+    await sql(
+      ['zero'],
+      `CREATE TABLE gone (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO gone VALUES (1); DROP TABLE gone;
+    CREATE TABLE t (v /* AUTOINCREMENT */); INSERT INTO t VALUES (-0.0), (0.0), (0)`,
+    );
+    const query = 'SELECT typeof(v), atan2(v, -1) < 0 FROM t';
+    const expected = 'real|1\nreal|0\ninteger|0';
+    const scripts = [
+      (await sql(['zero', '.dump'])).out,
+      (await sql(['zero', '.dump t'])).out,
+      await (await get('/zero/dump')).text(),
+    ];
+    for (const [i, script] of scripts.entries()) {
+      t.match(await sql([`zero${i}`], script), { code: 0 });
+      t.equal(await answerTo(`zero${i}`, query), expected);
+      writeFileSync(join(folder, 'script'), script);
+      t.equal(sqlite(':memory:', `.read ${join(folder, 'script')}`, query).trim(), expected);
+    }
+  },
+);
+
 t.test('a file of libSQL imports with its vector index', async (t) => {
   for (const setting of ['journal_mode=WAL', 'page_size=1024']) {
     const path = join(folder, setting);
