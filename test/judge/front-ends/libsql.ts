@@ -18,6 +18,8 @@ export class LibsqlFrontEnd implements FrontEnd {
   readonly #place: Place;
   readonly #usesCursors: boolean;
   #baton: string | null = null;
+  /** After a conflict, a query that the program does not have would change the next answers. */
+  #hasConflict = false;
 
   constructor(place: Place, usesCursors: boolean) {
     this.#place = place;
@@ -29,8 +31,14 @@ export class LibsqlFrontEnd implements FrontEnd {
   }
 
   async send(statements: readonly Statement[], underWay: () => Promise<void>): Promise<Told[]> {
+    const told = await this.#send(statements, underWay);
+    this.#hasConflict = told.some(({ error }) => error?.includes('database is locked'));
+    return told;
+  }
+
+  async #send(statements: readonly Statement[], underWay: () => Promise<void>): Promise<Told[]> {
     const { random, note } = this.#place;
-    if (this.#usesCursors && this.hasSession && random.int(0, 100) === 0) {
+    if (this.#usesCursors && this.hasSession && random.int(0, 100) === 0 && !this.#hasConflict) {
       note('after a cursor that was dropped half-read');
       const dropped = await this.#dropCursor();
       if (dropped !== undefined) return [dropped];
@@ -123,9 +131,7 @@ export class LibsqlFrontEnd implements FrontEnd {
     const [head, entry] = answer.status === 200 ? linesOf(answer) : [];
     if (head === undefined) return { statements: [], ...failureOfAnswer(answer) };
     this.#baton = head.baton;
-    const failure = entry?.error && { statements: [], ...failureOfHttp(entry.error) };
-    // An aborted transaction refuses this query like any other, and the stream goes on.
-    return failure?.error?.includes('database is locked') ? undefined : failure;
+    return entry?.error && { statements: [], ...failureOfHttp(entry.error) };
   }
 
   async #pipeline(requests: readonly LibsqlRequest[]) {
