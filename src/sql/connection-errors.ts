@@ -5,6 +5,12 @@ import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 /** Says what may be nested too deeply: SQLite handles these by recursion and without a limit. */
 const whatNests =
   'views, triggers, foreign keys, subqueries or expressions would exhaust the stack';
+const whatExpands = 'its views, table expressions or subqueries expand to millions of terms';
+
+/** Whether the compilation of a statement has used up its `CompileBudget`. */
+export function expandsTooMuch(error: unknown): boolean {
+  return error instanceof DqliteError && error.message.endsWith(whatExpands);
+}
 
 /**
  * The error for SQLite's `code` when a limit of this server is the reason: it names the limit. Undefined: SQLite has another
@@ -16,10 +22,14 @@ export function limitError(
   doing: Doing,
 ): DqliteError | undefined {
   switch (code) {
-    case resultCode.noMemory:
+    case resultCode.noMemory: {
+      const refusal = core.compileBudget.takeRefusal();
+      if (refusal === 'stopped') return DqliteError.of('interrupted');
+      if (refusal === 'exhausted') return DqliteError.of('tooDeep', whatExpands);
       return core.build.stackGuard.takeRefusal()
         ? DqliteError.of('tooDeep', whatNests)
         : outOfMemory(core);
+    }
     case resultCode.full: {
       const refusal = file.takeRefusal() ?? core.vfs.temporarySpace.takeRefusal();
       return refusal && DqliteError.of(refusal);

@@ -42,8 +42,8 @@ const ownFunctions: ReadonlySet<string> = new Set([
  * grows with the length of their arguments or of their result. The functions that we add check the time themselves: see functions/meter.ts.
  */
 const longFunctions: ReadonlySet<string> = new Set(
-  `char concat concat_ws format glob group_concat hex instr like lower ltrim printf quote randomblob replace
-  rtrim string_agg trim unhex upper zeroblob`.split(/\s+/),
+  `char concat concat_ws format glob group_concat hex highlight instr like lower ltrim printf quote randomblob
+  replace rtrim snippet string_agg trim unhex upper zeroblob`.split(/\s+/),
 );
 
 /** SQL functions whose result differs from run to run. */

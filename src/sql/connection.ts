@@ -10,7 +10,7 @@ import type { TouchedPages } from '../vfs/versions/touched-pages.ts';
 import type { Version } from '../vfs/versions/version.ts';
 import { alterColumn } from './alter-column.ts';
 import { columnChangeOf } from './alter-column-syntax.ts';
-import { limitError, outOfMemory } from './connection-errors.ts';
+import { expandsTooMuch, limitError, outOfMemory } from './connection-errors.ts';
 import { type PresentedAnswer, PresentedPragmas } from './connection-pragmas.ts';
 import type { Settings } from './connection-settings.ts';
 import { applySettings, readState, writeState } from './connection-state.ts';
@@ -25,6 +25,7 @@ import type {
   Statement,
   StopCheck,
 } from './engine.ts';
+import { briefAllocations, maxAllocations } from './engines/compile-budget.ts';
 import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 import type { ReplaySeed } from './engines/host.ts';
 import { createVectorIndex } from './functions/vector-index.ts';
@@ -61,6 +62,7 @@ export class SqliteConnection implements CoreConnection {
   /** The schema cookie of the head when SQLite last read the schema. */
   #schemaCookie: number;
   #hasPartialSchema = false;
+  #allocations = maxAllocations;
   #confined = false;
   #readOnlyFor: string | undefined;
   #closed = false;
@@ -209,6 +211,18 @@ export class SqliteConnection implements CoreConnection {
     return DqliteError.refusal('mayOnlyRead', name, textOfName(this.database.name));
   }
 
+  prepareBriefly(sql: Uint8Array, offset = 0): Prepared | undefined {
+    this.#allocations = briefAllocations;
+    try {
+      return this.prepare(sql, offset);
+    } catch (error) {
+      if (expandsTooMuch(error)) return undefined;
+      throw error;
+    } finally {
+      this.#allocations = maxAllocations;
+    }
+  }
+
   prepare(sql: Uint8Array, offset = 0): Prepared {
     const { file } = this;
     // The first call for an SQL text checks the whole text.
@@ -278,6 +292,7 @@ export class SqliteConnection implements CoreConnection {
     this.#firstAnswer = undefined;
     this.file.hasInterrupted = false;
     this.uses.begin('compile');
+    core.compileBudget.begin(this.shouldStop, this.#allocations, sql.length - offset);
     const pointer = core.prepare(this.pointer, start, sql.length - offset + 1);
     if (this.discardPartialSchema()) {
       if (pointer > 0) core.finalize(pointer);

@@ -115,6 +115,8 @@ export interface Connection {
    * 0 first and then with each `tail`. Do not change the bytes between these calls.
    */
   prepare(sql: Uint8Array, offset?: number): Prepared;
+  /** Like `prepare`, but gives up and returns undefined if that would block the thread for long. */
+  prepareBriefly(sql: Uint8Array, offset?: number): Prepared | undefined;
   /**
    * Makes SQLite read the schema again if the head has another one. SQLite does so by itself when it runs a statement. Call
    * this before `prepare` when a statement is only compiled, for example to describe its columns.

@@ -201,16 +201,25 @@ export class Executor {
   }
 
   *#compile(sql: Uint8Array, offset: number, purpose: Purpose): Steps<Prepared> {
-    const { connection } = this.#context;
-    if (this.compilesElsewhere(sql, offset) && !isBlankFrom(sql, offset)) {
-      const inspecting = this.#inspect(sql.subarray(offset));
-      const { details, taken } = yield* this.#statement(undefined, inspecting);
-      if (details === undefined) throw DqliteError.of('engineRestarted');
-      const tail = offset + taken.sql;
-      return { statement: new RemoteStatement(sql.slice(offset, tail), details), tail };
+    if (!this.compilesElsewhere(sql, offset) || isBlankFrom(sql, offset)) {
+      const prepared = this.#compileHere(sql, offset, purpose);
+      if (prepared !== undefined) return prepared;
     }
+    const inspecting = this.#inspect(sql.subarray(offset));
+    const { details, taken } = yield* this.#statement(undefined, inspecting);
+    if (details === undefined) throw DqliteError.of('engineRestarted');
+    const tail = offset + taken.sql;
+    return { statement: new RemoteStatement(sql.slice(offset, tail), details), tail };
+  }
+
+  /** Undefined: the statement expands so much that an SQL thread has to compile it. */
+  #compileHere(sql: Uint8Array, offset: number, purpose: Purpose): Prepared | undefined {
+    const { connection, sqlThreads } = this.#context;
     if (purpose === 'describe') this.#reads.catchUp();
-    const prepared = connection.prepare(sql, offset);
+    const prepared =
+      sqlThreads === undefined
+        ? connection.prepare(sql, offset)
+        : connection.prepareBriefly(sql, offset);
     // The answer of a run does not depend on the schema that the compiler saw: SQLite compares it with that of the version it reads.
     if (purpose === 'run') connection.takeDependency();
     return prepared;

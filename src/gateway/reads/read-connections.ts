@@ -142,11 +142,11 @@ export class ReadConnections {
     const sql = Buffer.from(text, 'latin1');
     let statement: Statement | undefined;
     try {
-      const prepared = connection.prepare(sql);
+      const prepared = connection.prepareBriefly(sql);
       // See Executor.compile.
       connection.takeDependency();
-      if (isBlankFrom(sql, prepared.tail)) statement = prepared.statement;
-      else prepared.statement?.finalize();
+      if (prepared !== undefined && isBlankFrom(sql, prepared.tail)) statement = prepared.statement;
+      else prepared?.statement?.finalize();
     } catch (error) {
       user.dependOn(connection.takeDependency());
       this.giveBack(reader);

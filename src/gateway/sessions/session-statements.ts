@@ -39,7 +39,7 @@ export class SessionStatements {
     if (!(statement instanceof RemoteStatement)) return statement;
     if (this.#executor.compilesElsewhere(statement.sql, 0)) return statement;
     // The statement was prepared while the transaction of this session was on a thread.
-    const compiled = this.#connection.prepare(statement.sql).statement;
+    const compiled = this.#connection.prepareBriefly(statement.sql)?.statement;
     if (compiled !== undefined) this.prepared.replace(id, compiled);
     return compiled ?? statement;
   }
@@ -69,9 +69,9 @@ export class SessionStatements {
     if (offset >= sql.length || isBlankFrom(sql, offset)) return false;
     if (this.#executor.compilesElsewhere(sql, offset)) return true;
     try {
-      const { statement } = this.#connection.prepare(sql, offset);
-      statement?.finalize();
-      return statement !== undefined;
+      const prepared = this.#connection.prepareBriefly(sql, offset);
+      prepared?.statement?.finalize();
+      return prepared === undefined || prepared.statement !== undefined;
     } catch (error) {
       if (error instanceof DqliteError) return true;
       throw error;

@@ -14,6 +14,7 @@ import type { Connection, SqliteTransactionState, Statement, StopCheck } from '.
 import { EngineBroken } from '../engine.ts';
 import type { SqliteBuild } from './build.ts';
 import { type CompileWatcher, callbacksFor } from './callbacks.ts';
+import { CompileBudget } from './compile-budget.ts';
 import { ConnectionCounts } from './connection-counts.ts';
 import { guardFunctions } from './function-guards.ts';
 import { type EngineHost, RepeatableHost, type ReplaySeed } from './host.ts';
@@ -103,6 +104,7 @@ export class SqliteCore {
   guardsFunctions = false;
   /** Undefined when the build has no added functions. */
   functionMemory: FunctionMemory | undefined;
+  readonly compileBudget = new CompileBudget();
   #probed = false;
   #compiling = false;
   /** The key is the `sqlite3 *`. */
@@ -152,13 +154,19 @@ export class SqliteCore {
     const ioMethods = memory.allocate(ioMethodsBytes);
     const stops = (pointer: number): boolean => {
       const connection = this.#connections.get(pointer);
+      if (!this.#compiling) this.compileBudget.end();
+      else if (this.isRunning(pointer)) this.compileBudget.restart();
       return connection !== undefined && this.mustStop(connection, false);
     };
+    build.stackGuard.isOverBudget = () => this.compileBudget.refuses();
     const compiles: CompileWatcher = (pointer, code, first, second, database) => {
       const connection = this.#connections.get(pointer);
       if (isPragma(memory, code, first, 'case_sensitive_like') && this.isRunning(pointer)) {
         // See like-pragma.ts.
         return false;
+      }
+      if (!this.#compiling && connection?.file.hasCommitted === false) {
+        this.compileBudget.beginAgain(connection.shouldStop);
       }
       connection?.uses.note(memory, code, first, second, database);
       return connection?.mayHavePartialSchema !== true;
@@ -304,6 +312,7 @@ export class SqliteCore {
       throw this.#brokenBy(error);
     } finally {
       this.#compiling = false;
+      this.compileBudget.end();
     }
     if (code !== resultCode.ok) return -1;
     this.tail = memory.readUint32(results + 4);
@@ -316,6 +325,8 @@ export class SqliteCore {
       return this.build.api.sqlite3_step(statement);
     } catch (error) {
       throw this.#brokenBy(error);
+    } finally {
+      this.compileBudget.end();
     }
   }
 
@@ -332,6 +343,8 @@ export class SqliteCore {
       return packer.run(statement, shape, onRow, limitBytes);
     } catch (error) {
       throw this.#brokenBy(error);
+    } finally {
+      this.compileBudget.end();
     }
   }
 

@@ -18,6 +18,9 @@ const stackInMemory = {
 /** So much of the JavaScript stack has to be left: an expression of 1000 levels, which needs no memory while it is compiled. */
 const reserveBytes = 448 * 1024;
 
+/** How often `StackGuard.isOverBudget` is asked. */
+export const allocationsPerCheck = 8192;
+
 // https://www.sqlite.org/c3ref/c_config_covering_index_scan.html and https://www.sqlite.org/c3ref/mem_methods.html
 const configGetMalloc = 5;
 const memoryMethodsBytes = 32;
@@ -42,6 +45,8 @@ export interface StackGuardDependencies {
  * it finds that there is no memory.
  */
 export class StackGuard {
+  /** Lets another limit refuse memory through the same allocator. */
+  isOverBudget = (): boolean => false;
   /** Stack pointer of an instance in which nothing runs. */
   readonly #top: number;
   /** The JavaScript stack is known to suffice for so much of the stack in memory. */
@@ -63,6 +68,8 @@ export class StackGuard {
       stackPointer,
       checkedBelow: this.#top - stackInMemory.uncheckedBytes,
       refuses: (pointer: number) => (this.#refuses(pointer) ? 1 : 0),
+      allocationsPerCheck,
+      isOverBudget: () => (this.isOverBudget() ? 1 : 0),
     });
     table.set(malloc, guarded.guardedMalloc);
     table.set(realloc, guarded.guardedRealloc);

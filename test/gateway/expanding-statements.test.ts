@@ -1,0 +1,77 @@
+/** Work that SQLite does without calling the progress handler must not stay on the main thread. */
+import t from 'tap';
+import { Harness } from './harness.ts';
+
+const tooDeep = /^failure 1 the statement goes too deep.*expand to millions of terms/;
+const levels = (count, level) => Array.from({ length: count }, (_, i) => level(i + 1, i));
+const doubling = (count) =>
+  `WITH c0(x) AS (SELECT v FROM t), ${levels(count, (i, below) => `c${i}(x) AS (SELECT x + x FROM c${below})`)}
+  SELECT x FROM c${count}`;
+
+async function open(options) {
+  const harness = new Harness(options);
+  const [a, b] = [await harness.open(), await harness.open()];
+  await a.exec('CREATE TABLE t (v); INSERT INTO t VALUES (1)');
+  let moved = 0;
+  const { pool } = harness;
+  const run = pool?.run.bind(pool);
+  if (pool !== undefined) {
+    pool.run = (...args) => {
+      moved++;
+      return run(...args);
+    };
+  }
+  /** The answer, and whether an SQL thread was asked for it. */
+  const query = async (sql) => {
+    moved = 0;
+    return [await a.query(sql), moved > 0];
+  };
+  return { a, b, query };
+}
+
+for (const otherEngine of [false, true]) {
+  t.test(
+    `a statement that doubles at each level moves, or is refused: ${otherEngine}`,
+    async (t) => {
+      const { a, query } = await open({ moving: 'long', otherEngine });
+      t.same(await query(doubling(8)), ['256', false]);
+      t.same(await query(doubling(16)), ['65536', true]);
+      t.match(await query(doubling(40)), [tooDeep, true]);
+      await a.exec('BEGIN; UPDATE t SET v = 2');
+      t.match(await query(doubling(40)), [tooDeep, true]);
+      t.match(await a.exec('COMMIT'), /^result/);
+      t.equal(await a.query('SELECT v FROM t'), '2');
+    },
+  );
+}
+
+t.test('without SQL threads it is refused too', async (t) => {
+  const { a } = await open({ moving: 'none' });
+  t.match(await a.query(doubling(40)), tooDeep);
+  t.equal(await a.query(doubling(16)), '65536');
+});
+
+t.test('a kept statement moves when a new view makes it expand', async (t) => {
+  const { b, query } = await open({ moving: 'long' });
+  await b.exec('CREATE VIEW w AS SELECT v AS x FROM t');
+  for (let i = 0; i < 3; i++) t.same(await query('SELECT x FROM w'), ['1', false]);
+  await b.exec(`DROP VIEW w; CREATE VIEW w AS ${doubling(40)}`);
+  t.match(await query('SELECT x FROM w'), [tooDeep, true]);
+});
+
+t.test('a large schema does not count against a statement', async (t) => {
+  const harness = new Harness({ moving: 'none' });
+  const a = await harness.open();
+  const columns = levels(200, (i) => `c${i} DEFAULT (${i} + 1) CHECK (c${i} > 0)`);
+  await a.exec(`BEGIN; ${levels(150, (i) => `CREATE TABLE t${i} (${columns})`).join(';')}; COMMIT`);
+  t.equal(await (await harness.open()).query('SELECT count(*) FROM t150'), '0');
+});
+
+t.test('snippet() of a long document runs on an SQL thread', async (t) => {
+  const { a, query } = await open({ moving: 'long' });
+  await a.exec(`CREATE VIRTUAL TABLE f USING fts5(a);
+    INSERT INTO f VALUES ('short text'), ('long ' || replace(printf('%.*c', 3000, 'x'), 'x', 'a '))`);
+  const snippet = (word) => `SELECT snippet(f, 0, '[', ']', '', 2) FROM f('${word}')`;
+  t.same(await query(snippet('short')), ['[short] text', false]);
+  t.same(await query(snippet('long')), ['[long] a', true]);
+});
