@@ -94,8 +94,9 @@ export class CsvColumn {
   constructor(declared: DeclaredColumn | undefined, options: TableOptions) {
     const kind = declared?.kind ?? 'any';
     this.declared = declared;
-    this.#isTextual = kind === 'text';
-    this.#isNumeric = kind !== 'text' && kind !== 'blob' && kind !== 'any';
+    // In a column like DATE or JSON, only SQLite's affinity decides what is a number.
+    this.#isTextual = kind === 'text' || kind === 'other';
+    this.#isNumeric = !this.#isTextual && kind !== 'blob' && kind !== 'any';
     this.#expectation = declared?.expectation ?? 'nothing';
     this.#nullText = options.null;
     this.#isExact = options.null === '';
@@ -220,9 +221,10 @@ export class CsvColumn {
     const type = this.typeWith(style.mark);
     const isNull = (cell: string, isQuoted: boolean): boolean =>
       cell === nullText && !(isExact && isQuoted);
-    if (kind === 'blob') {
+    if (kind === 'blob' || kind === 'other') {
+      const isBlank = (cell: string): boolean => (kind === 'blob' ? cell : cell.trim()) === '';
       return (cell, isQuoted) =>
-        isNull(cell, isQuoted) || (cell === '' && !isExact) ? nullValue : textValue(cell);
+        isNull(cell, isQuoted) || (!isExact && isBlank(cell)) ? nullValue : textValue(cell);
     }
     if (type === 'BLOB' || (type === 'TEXT' && !this.#isNumeric)) {
       const takesBlobs = isExact && (type === 'BLOB' || kind === 'any');
@@ -277,11 +279,8 @@ export class CsvColumn {
 
   #numberIn(cell: string, { notation }: Reading): NumberValue | undefined {
     const number = numberIn(cell, notation, this.#expectation);
-    if (number === undefined) {
-      return this.#expectation !== 'nothing' || this.#isExact ? infinities.get(cell) : undefined;
-    }
-    // In a column like DATE, 1995- is not a negative year.
-    return this.declared?.kind === 'other' && isBareNegative(cell) ? undefined : number;
+    if (number !== undefined) return number;
+    return this.#expectation !== 'nothing' || this.#isExact ? infinities.get(cell) : undefined;
   }
 
   /** A column that stays TEXT because of a currency or a stray word still shows the notation. */

@@ -27,11 +27,17 @@ export function decimalMarkOf(
     throw ask(`has numbers like ${shown(point)} and like ${shown(comma)}`);
   }
   if (point !== undefined) return '.';
-  if (comma !== undefined) return ',';
 
   const open = columns.filter(
     (column) => column.ambiguous && column.hasNumbersWith('.') && column.hasNumbersWith(','),
   );
+  if (comma !== undefined) {
+    // Where commas separate the cells, "1,2" may be a list, and is too little to make 1.250 thousands.
+    const showsThousands = columns.some((column) => column.proofOf(',')?.includes('.'));
+    const pointed = open.find(({ ambiguous }) => ambiguous?.includes('.'))?.ambiguous;
+    if (delimiter !== ',' || showsThousands || pointed === undefined) return ',';
+    throw ask(`has numbers like ${shown(pointed)} and like ${shown(comma)}`);
+  }
   if (open.length === 0) return undefined;
   // The default is a decimal point. These are the signs that it may separate thousands instead.
   const isOwnExport = delimiter === ',' && nullText === '';

@@ -108,5 +108,5 @@ function kindOf(type: string): ExistingColumn['kind'] {
   if (/BLOB|BINARY|BYTEA/i.test(type)) return 'blob';
   if (/REAL|FLOA|DOUB/i.test(type)) return 'real';
   if (/BOOL/i.test(type)) return 'boolean';
-  return /DEC|NUMERIC|NUMBER|MONEY/i.test(type) ? 'decimal' : 'other';
+  return /DEC|NUMERIC|NUMBER|MONEY|CURRENCY/i.test(type) ? 'decimal' : 'other';
 }

@@ -96,6 +96,11 @@ t.test('all columns together show what a point in a number means', async (t) => 
   t.equal(await rowsOf('a;b;c\n8,50-;(1.200,25);(3)\n'), '-8.5|-1200.25|(3)');
   t.equal(await rowsOf('a\tb\n1 500\tx\n', { thousands: 'space' }), '1500|x');
   t.match(await rowsOf('a\n12.500\n', {}, 'CREATE TABLE t(a INTEGER)'), /--decimal/);
+  t.match(
+    await rowsOf('tags,kg\n"1,2",1.250\n"3,10",2.500\n'),
+    /"1.250" and like "1,2".*--decimal/,
+  );
+  t.equal(await rowsOf('a;b\n1.200;3,5\n', {}, 'CREATE TABLE t(a DATE, b REAL)'), '1.2|3.5');
   const late = await load(`a\tb\n${numbered(20_000, () => '12.500\t1')}1.200\t1.250.000\n`);
   t.equal(late.rows[0][0], 12_500n);
 });

@@ -43,6 +43,7 @@ function randomTable(random) {
     }),
     BLOB: () => ({ type: 'blob', value: bytes(random.int(0, 7)) }),
     BOOLEAN: () => ({ type: 'integer', value: pick([0n, 1n]) }),
+    JSON: () => ({ type: 'text', value: pick(['', ' ', '1,5', '(8.50)', '1,234.50', '[1]']) }),
     DATE: () => ({ type: 'text', value: `2026-01-${random.int(10, 28)}` }),
   };
   const types = Array.from({ length: random.int(1, 4) }, () => pick(Object.keys(makers)));
