@@ -55,8 +55,20 @@ export function addTokenCommands(access: Command, terminal: Terminal): void {
       parseSeconds,
     )
     .option('--name <NAME>', 'who gets the token, for the audit trail')
-    .action(async (options: TokenOptions) => print(terminal, `${await signToken(options)}\n`));
+    .action(async (options: TokenOptions) => {
+      const token = await signToken(options);
+      if (token.length > maxTokenBytes) {
+        say(
+          terminal,
+          `this token has ${token.length} bytes, and one of more than ${maxTokenBytes} fails on the dqlite protocol and through followers: name fewer databases`,
+        );
+      }
+      await print(terminal, `${token}\n`);
+    });
 }
+
+/** A login has to fit into the 4096 bytes that a message may have before a database is open. */
+const maxTokenBytes = 4000;
 
 /** Returns the path of the public key. */
 async function writeKeys(path: string): Promise<string> {

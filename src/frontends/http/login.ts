@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage } from 'node:http';
 import { DqliteError } from '../../base/errors.ts';
 import { anybody, type Identity, isShutOut, type Login } from '../../gateway/ports/access.ts';
@@ -63,7 +64,7 @@ export class HttpLogin {
     const address = forwardedFor?.includes(':')
       ? `${forwardedFor}:0`
       : (forwardedFor ?? origin.address);
-    const credential = /^(?:Basic|Bearer) +(\S+) *$/i.exec(headers.authorization ?? '')?.[1];
+    const credential = credentialIn(headers.authorization);
     return { origin, address, forwardedFor, mustLogIn, credential, actsFor: clientIn(headers) };
   }
 
@@ -127,6 +128,14 @@ export class HttpLogin {
         : 'clients on other machines must log in, and this server has no users: see --access and --jwt-key-file';
     return new HttpError(401, 'LOGIN_NEEDED', message);
   }
+}
+
+/** A password in a Bearer token may have spaces. Browsers send its letters as Latin-1, and curl as UTF-8. */
+function credentialIn(authorization = ''): string | undefined {
+  const text = /^(?:Basic|Bearer) +(\S.*)$/i.exec(authorization)?.[1];
+  if (text === undefined) return undefined;
+  const bytes = Buffer.from(text, 'latin1');
+  return isUtf8(bytes) ? bytes.toString() : text;
 }
 
 /** A credential is `NAME:PASSWORD`, the same in Base64, or a signed token, which has dots and no colon. */

@@ -23,6 +23,7 @@ await writeFile(
 server: server
 shop: { shop: write }
 grafana: { shop: read, password: "${hashPassword('let me see', quick)}" }
+zoe: { shop: read, password: "${hashPassword('zwei Wörter', quick)}" }
 boss: { role: admin, password: "${hashPassword('let me do', quick)}" }
 `,
 );
@@ -84,6 +85,10 @@ t.test('users of HTTP log in, and have their rights on every server', async (t) 
     t.match(await plain('/shop', 'DELETE FROM t'), /^403 .*may only read/);
     t.match(await plain('/payroll', 'SELECT 1'), /^403 .*grafana may not open/);
     t.match(await as({ token: 'boss:let%20me' }, 'SELECT 1'), /^401 .*wrong name or password/);
+    for (const encoding of ['latin1', 'utf8'] as const) {
+      const token = Buffer.from('zoe:zwei Wörter', encoding).toString('latin1');
+      t.match(await ask(port, { token }, '/api/status'), /^200/, encoding);
+    }
     const token = Buffer.from('boss:let me do').toString('base64');
     t.match(await as({ token }, 'INSERT INTO t VALUES (1)'), /^200 .*"affected_row_count":1/);
     t.match(await as({}, 'SELECT 1'), /^401 .*log in with a name and a password/);

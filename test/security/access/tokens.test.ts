@@ -242,6 +242,8 @@ t.test('the commands make keys and tokens, and a running server changes its keys
   t.match(await dqlited(['access', 'key', key]), { code: 2, err: /exists/ });
   const make = (...more: string[]) => dqlited(['access', 'token', '--key', key, ...more]);
   t.match(await make('--expires', '30'), { code: 2, err: /with a unit/ });
+  const many = Array.from({ length: 80 }, (_, i) => `--database=${String(i).padEnd(36, 'x')}`);
+  t.match(await make(...many), { code: 0, err: /more than 4000/, out: /^ey/ });
   const token = (await make('--database', 'app', '--read-only', '--expires', '30d')).out.trim();
   const { exp, iat, p } = JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString());
   t.strictSame([Math.round((exp - iat) / 86_400), p], [30, { ro: { ns: ['app'] } }]);
