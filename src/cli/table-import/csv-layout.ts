@@ -195,7 +195,8 @@ class Sample {
 /** Chooses the delimiter that explains the sample best. */
 function bestReading(file: string, read: (delimiter: string) => Reading): Reading {
   const readings = Object.keys(delimiterNames).map((delimiter) => read(delimiter));
-  const fallback = readings[/\.tsv(\.gz)?$/i.test(file) ? 2 : 0] as Reading;
+  const tabs = readings[2] as Reading;
+  const fallback = /\.tsv(\.gz)?$/i.test(file) ? tabs : (readings[0] as Reading);
   let best = readings.filter(isTable);
   if (fallback.namesColumns && !best.some(({ namesColumns }) => namesColumns)) return fallback;
   // A single column whose cells all end with a semicolon also fits as a table with an unused column.
@@ -215,6 +216,10 @@ function bestReading(file: string, read: (delimiter: string) => Reading): Readin
     const most = Math.max(...best.map((reading) => Number(merit(reading))));
     best = best.filter((reading) => Number(merit(reading)) === most);
   }
+  // Stray quotes can hide a TSV table, so that one of its rows passes for a header below a title.
+  const [winner] = best;
+  const isTabbed = winner?.table[0]?.cells.some((cell) => cell.includes('\t'));
+  if (best.length === 1 && isTabbed && winner !== tabs && winner?.counts.title) best.push(tabs);
   if (best.length <= 1) return best[0] ?? fallback;
   const names = best.map(({ dialect }) => nameOfDelimiter(dialect.delimiter));
   throw new UsageError(

@@ -104,7 +104,7 @@ export class CsvRows {
     const advice =
       problem === undefined
         ? oneColumn + flags
-        : 'if quotes are ordinary characters, add --quote none';
+        : 'if quotes are ordinary characters, add --quote none; see also --delimiter';
     return badLine(this.source.name, line, `${problem ?? count} (${footerAdvice}${advice})`);
   }
 }

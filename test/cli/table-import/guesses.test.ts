@@ -196,6 +196,11 @@ t.test('stray quotes, ids like #1 and a single row do not make a table a title',
   }
 });
 
+t.test('stray quotes do not turn a TSV table into the title of a CSV table', async (t) => {
+  const text = 'a\tb\tc\n768\t"Open x\t"Open\n\n11\ta, b x\t"Open\n\nBalance\t1.300,00 EUR';
+  t.match(await rowsOf(text), /--(delimiter|quote|skip)/);
+});
+
 t.test('a row is not taken for the header below a header with one name', async (t) => {
   const sparse = 'name,,\nAnn,Rome,x\nBob,Oslo,y\n';
   t.match(await rowsOf(sparse), /--skip 0 or --skip 1/);
