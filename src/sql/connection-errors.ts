@@ -5,7 +5,7 @@ import type { CoreConnection, Doing, SqliteCore } from './engines/core.ts';
 /** Says what may be nested too deeply: SQLite handles these by recursion and without a limit. */
 const whatNests =
   'views, triggers, foreign keys, subqueries or expressions would exhaust the stack';
-const whatExpands = 'its views, table expressions or subqueries expand to millions of terms';
+const whatExpands = 'its views, table expressions or generated columns expand to millions of terms';
 
 /** Whether the compilation of a statement has used up its `CompileBudget`. */
 export function expandsTooMuch(error: unknown): boolean {

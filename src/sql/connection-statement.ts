@@ -51,6 +51,7 @@ export class SqliteStatement implements Statement {
   readonly #showsSchema: boolean;
   readonly #checksIntegrity: boolean;
   readonly #setsLike: boolean;
+  readonly #changesSchema: boolean;
   /** 0 after `finalize`. */
   #pointer: number;
   #sql: Uint8Array | undefined;
@@ -84,6 +85,7 @@ export class SqliteStatement implements Statement {
     this.repeats = !(attaches || explains || showsConnection);
     this.#drops = explains ? undefined : drops;
     this.#setsLike = isPragma && isLikePragma(this.sql);
+    this.#changesSchema = connection.uses.changesSchema;
     connection.statements.add(this);
   }
 
@@ -160,7 +162,9 @@ export class SqliteStatement implements Statement {
   }
 
   #step(): boolean {
-    const code = this.#connection.core.step(this.#live());
+    const { core, shouldStop } = this.#connection;
+    if (this.#changesSchema) core.compileBudget.beginSchemaChange(shouldStop);
+    const code = core.step(this.#live());
     // SQLite may have compiled the statement again, and a view in it may have another definition now.
     if (this.#connection.uses.bound) this.connectionBound = true;
     return this.#onRow(code);

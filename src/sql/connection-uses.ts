@@ -92,6 +92,8 @@ export class ConnectionUses {
   showsSchema = false;
   /** The same for `integrityPragmas`. */
   checksIntegrity = false;
+  /** The present statement writes to a table of the schema, as CREATE, ALTER and DROP do. */
+  changesSchema = false;
   /** The databases to which the present statement writes rows, those of the schema included. */
   writesMain = false;
   writesTemporary = false;
@@ -128,6 +130,7 @@ export class ConnectionUses {
     this.introspects = false;
     this.showsSchema = false;
     this.checksIntegrity = false;
+    this.changesSchema = false;
     this.writesMain = false;
     this.writesTemporary = false;
     this.attaches = false;
@@ -156,6 +159,7 @@ export class ConnectionUses {
       case action.delete:
       case action.createVirtualTable:
         this.table ??= latin1At(memory.bytes, first);
+        this.changesSchema ||= isSchemaTable(memory, first);
         if (!isTemporary(memory, database)) this.writesMain = true;
         // VACUUM attaches a database while it runs, and fills it.
         else if (!this.#isRunning) {
@@ -240,6 +244,10 @@ function isOwnTable(memory: WasmMemory, name: number): boolean {
   if (!ownInitials.has(memory.bytes[name] ?? 0)) return false;
   const text = textAt(memory, name);
   return ownTables.has(text) || text.startsWith(pragmaTables);
+}
+
+function isSchemaTable(memory: WasmMemory, name: number): boolean {
+  return /^sqlite_(temp_)?(master|schema)$/.test(textAt(memory, name));
 }
 
 const ownInitials: ReadonlySet<number> = new Set(

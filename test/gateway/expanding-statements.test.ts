@@ -75,3 +75,21 @@ t.test('snippet() of a long document runs on an SQL thread', async (t) => {
   t.same(await query(snippet('short')), ['[short] text', false]);
   t.same(await query(snippet('long')), ['[long] a', true]);
 });
+
+t.test('so does a change of the schema that makes SQLite expand generated columns', async (t) => {
+  const { a, query } = await open({ moving: 'long' });
+  const columns = (count) => levels(count, (i, below) => `g${i} AS (g${below} + g${below})`);
+  t.same(await query(`CREATE TABLE small (g0, ${columns(5)})`), ['', false]);
+  for (const create of ['CREATE TABLE', 'CREATE TEMP TABLE']) {
+    t.match(await query(`${create} large (g0, ${columns(40)})`), [tooDeep, true]);
+  }
+  t.equal(await a.query('SELECT name FROM sqlite_schema'), 't small');
+});
+
+t.test('and one that makes SQLite expand the views', async (t) => {
+  const { a, query } = await open({ moving: 'long' });
+  const view = (i, below) => `CREATE VIEW v${i} AS SELECT a.x FROM v${below} a, v${below} b`;
+  await a.exec(`CREATE VIEW v0 AS SELECT 1 AS x; ${levels(40, view).join(';')}`);
+  t.match(await query('ALTER TABLE t RENAME TO u'), [/^failure/, true]);
+  t.equal(await a.query('SELECT v FROM t'), '1');
+});

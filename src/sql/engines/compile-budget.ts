@@ -20,6 +20,7 @@ export class CompileBudget {
   #shouldStop: StopCheck | undefined;
   #allocations = 0;
   #limit = 0;
+  #outlastsProgress = false;
   #refusal: CompileRefusal | undefined;
 
   /** @param shouldStop undefined for the server's own SQL, which has no budget */
@@ -27,7 +28,17 @@ export class CompileBudget {
     this.#shouldStop = shouldStop;
     this.#allocations = 0;
     this.#limit = allocations + allocationsPerByte * textBytes;
+    this.#outlastsProgress = false;
     this.#refusal = undefined;
+  }
+
+  /**
+   * A change of the schema begins to run. SQLite checks generated columns and views by compiling
+   * queries of its own, at any point of the statement and without calling the authorizer.
+   */
+  beginSchemaChange(shouldStop: StopCheck | undefined): void {
+    this.begin(shouldStop, maxAllocations, 0);
+    this.#outlastsProgress = true;
   }
 
   /**
@@ -41,6 +52,12 @@ export class CompileBudget {
   /** SQLite is loading the schema, whose size does not count against the statement. */
   restart(): void {
     this.#allocations = 0;
+  }
+
+  /** The statement is running, so what was being compiled for it is finished. */
+  progressed(): void {
+    if (this.#outlastsProgress) this.restart();
+    else this.end();
   }
 
   end(): void {

@@ -154,7 +154,7 @@ export class SqliteCore {
     const ioMethods = memory.allocate(ioMethodsBytes);
     const stops = (pointer: number): boolean => {
       const connection = this.#connections.get(pointer);
-      if (!this.#compiling) this.compileBudget.end();
+      if (!this.#compiling) this.compileBudget.progressed();
       else if (this.isRunning(pointer)) this.compileBudget.restart();
       return connection !== undefined && this.mustStop(connection, false);
     };

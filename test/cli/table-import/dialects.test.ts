@@ -133,6 +133,10 @@ t.test(
         t.fail(`DIALECT_SEED=${seed}: ${shown}`, { diagnostic: false });
       }
     }
-    t.ok(unaided > 0.75 * ordinary, `${unaided} of ${ordinary} files needed no flag`);
+    // A run that repeats one seed is too small for a ratio.
+    t.ok(
+      count < 100 || unaided > 0.75 * ordinary,
+      `${unaided} of ${ordinary} files needed no flag`,
+    );
   },
 );
