@@ -109,7 +109,9 @@ export function findHeader(
  * Whether the lines above a header may be a table of their own, with a footer or a second table
  * below it. Every choice of a header passes this check before the lines above it are skipped.
  */
-function mayBeTable(above: readonly CsvRecord[], { names, role, rows }: Candidate): boolean {
+function mayBeTable(above: readonly CsvRecord[], candidate: Candidate): boolean {
+  const { names, record, role, rows, width } = candidate;
+  const followsGap = record.line > (above.at(-1)?.lastLine ?? 0) + 1;
   const lines = above.filter((one) => !isLabelled(one));
   // Several rows with several columns of figures, as in a bank statement, are not a footer.
   const isSubstantial = rows.length > 1 && names > 1;
@@ -124,6 +126,9 @@ function mayBeTable(above: readonly CsvRecord[], { names, role, rows }: Candidat
     if (role !== 'header' || wide.length > 2) return true;
     const beginsWithNames = !block[0]?.cells.some((cell) => /\d/.test(cell));
     if (block.length > usualPairs && beginsWithNames) return true;
+    // Padded lines that run straight into the table may be its own header and its first rows.
+    const hasFigures = block.slice(1).every(({ cells }) => cells.some(isFigure));
+    if (length === width && !followsGap && beginsWithNames && hasFigures) return true;
     return !isSubstantial && block.length > rows.length + 1;
   });
 }

@@ -41,11 +41,13 @@ export async function usesQuotes(
     record.problem !== undefined || (record.cells.length !== width && !isBlank(record));
   let misfits = 0;
   let swallowing: CsvRecord | undefined;
+  let hasQuotedCell = false;
   for await (const records of csvRecords(source, dialect, range)) {
     for (const record of records) {
       if (record.line === range.first && record.quoted.length === width) return true;
       if (isMisfit(record)) misfits++;
-      else if (swallowing === undefined && swallowedRows(record, dialect)) swallowing = record;
+      else if (swallowedRows(record, dialect)) swallowing ??= record;
+      else hasQuotedCell ||= record.quoted.some((i) => /["\t\n]/.test(record.cells[i] ?? ''));
     }
   }
   if (misfits === 0 && swallowing === undefined) return true;
@@ -55,9 +57,11 @@ export async function usesQuotes(
   }
   if (plainMisfits !== misfits) return misfits < plainMisfits;
   if (swallowing === undefined) return true;
-  // Text inside a real cell would not line up into a column of figures.
+  // Text inside a real cell would hardly line up into a column of figures. But a cell that is
+  // quoted because it needs to be shows a writer that quotes.
   const rows = swallowedRows(swallowing, dialect) ?? [];
-  if (swallowing.cells.some((_, i) => rows.every((row) => isFigure(row[i])))) return false;
+  const linesUp = swallowing.cells.some((_, i) => rows.every((row) => isFigure(row[i])));
+  if (linesUp && !hasQuotedCell) return false;
   throw new UsageError(
     `${source.name}, line ${swallowing.line}: a quote may begin a cell that ends in line ${swallowing.lastLine}, or be an ordinary character: say which with --quote '"' or --quote none`,
   );

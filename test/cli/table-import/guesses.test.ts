@@ -69,6 +69,8 @@ t.test('the whole file shows whether the quotes of a TSV file are characters', a
   t.equal(await rowsOf(`${head}1\t"Blue" and others\t1983\n`), '1|"Blue" and others|1983');
   t.equal(await rowsOf(`${head}1\t"two\nlines, ""so"""\t1983\n`), '1|two\nlines, "so"|1983');
   t.match(await rowsOf('a\tb\nx\t"y\nz\tw"\n'), /--quote '"' or --quote none/);
+  const doubled = 'id\tnote\n1\t"Order:\n2\tapples"\n7\t"say ""hi"""\n';
+  t.match(await rowsOf(doubled), /--quote '"' or --quote none/);
   const late = await load(
     `${head}0\t"Blue"\t1\n${numbered(9000, (i) => `${i}\tPlain\t1990`)}1\t"Open\t2\n`,
   );
@@ -199,6 +201,12 @@ t.test('stray quotes, ids like #1 and a single row do not make a table a title',
 t.test('stray quotes do not turn a TSV table into the title of a CSV table', async (t) => {
   const text = 'a\tb\tc\n768\t"Open x\t"Open\n\n11\ta, b x\t"Open\n\nBalance\t1.300,00 EUR';
   t.match(await rowsOf(text), /--(delimiter|quote|skip)/);
+});
+
+t.test('a row with remarks does not make a title of the padded rows above it', async (t) => {
+  const sheet =
+    'item,qty,,,\napple,3,,,\npear,4,,,\nplum,n/a,ask,Bob,today\nfig,5,1,2,3\nkiwi,6,4,5,6\n';
+  t.match(await rowsOf(sheet), /--skip 0 or --skip 3/);
 });
 
 t.test('a row is not taken for the header below a header with one name', async (t) => {
