@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { errorTable } from '../../../src/base/error-table.ts';
 import { WireError } from '../../../src/base/errors.ts';
 import { Framer } from '../../../src/protocol/framer.ts';
 import { type Request, requests } from '../../../src/protocol/requests.ts';
@@ -205,13 +206,21 @@ export class Connection {
       const response = decodeResponse(frame);
       if (response === undefined) throw new WireError(`unknown answer type ${frame.type}`);
       this.#unanswered--;
-      // The server has answered before it got the whole request. It does not read the rest, and closes the connection.
-      if (this.#unanswered <= 0 && this.#socket.writableLength > 0) this.#closedByServer();
+      if (this.#isEarlyRefusal(response)) this.#closedByServer();
       return response;
     } catch (error) {
       if (error instanceof WireError) throw this.#unexpected(error.message);
       throw error;
     }
+  }
+
+  /** The server has answered before it got the whole request. It does not read the rest, and closes the connection. */
+  #isEarlyRefusal(response: Response): boolean {
+    if (response.kind !== 'failure' || this.#unanswered > 0) return false;
+    // A TLS socket may still count bytes as unsent when their answer has arrived.
+    return 'encrypted' in this.#socket
+      ? response.message.startsWith(errorTable.messageTooLarge.message)
+      : this.#socket.writableLength > 0;
   }
 
   #closedByServer(): void {

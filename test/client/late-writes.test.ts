@@ -1,0 +1,47 @@
+import { connect } from 'node:net';
+import { Duplex } from 'node:stream';
+import t from 'tap';
+import { Connection } from '../../packages/client/src/connection.ts';
+import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { daemonFor } from '../support/daemon.ts';
+
+const { address } = await daemonFor(t, ['--max-message-size', '64KiB']);
+
+/** Behaves like a TLS socket at its worst: a request counts as unsent until its answer has been delivered. */
+function dialLate(endpoint) {
+  const socket = connect(endpoint).on('error', () => {});
+  let isHandshake = true;
+  let written: (() => void) | undefined;
+  const late = new Duplex({
+    read() {},
+    write(bytes, _encoding, done) {
+      socket.write(bytes);
+      if (isHandshake) done();
+      else written = done;
+      isHandshake = false;
+    },
+    destroy(error, done) {
+      socket.destroy();
+      done(error);
+    },
+  });
+  socket.on('connect', () => late.emit('secureConnect'));
+  socket.on('data', (bytes) => {
+    const done = written;
+    written = undefined;
+    late.emit('data', bytes);
+    done?.();
+  });
+  return Object.assign(late, { encrypted: true });
+}
+
+t.test('an answer that overtakes the end of its write leaves a TLS connection open', async (t) => {
+  const connection = await Connection.open(address, undefined, dialLate);
+  t.teardown(() => connection.close());
+  const database = await DatabaseConnection.open(connection, 'app');
+  await database.exec('CREATE TEMP TABLE t (v)', []);
+  await t.rejects(database.exec('DELETE FROM misspelt', []), /no such table/);
+  t.match(await database.exec('INSERT INTO t VALUES (1)', []), { rowsAffected: 1n });
+  await t.rejects(database.exec(`-- ${'x'.repeat(70_000)}`, []), /message is too large/);
+  t.notOk(database.usable);
+});
