@@ -3,9 +3,10 @@
  * program that reads one command per line, and answers `ok` or `error …`: `begin`, `read SQL`,
  * `write SQL`, `commit`, `rollback`, and `alone SQL` for a statement outside of a transaction.
  */
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor } from '../support/daemon.ts';
@@ -119,3 +120,14 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
     t.same(await other.query('SELECT n FROM accounts'), [[90n], [110n]], 'a retry succeeds');
   });
 }
+
+t.test(
+  "with the manual's listener, SQLAlchemy recovers from a query that times out",
+  { skip: python.missing ?? false },
+  async (t) => {
+    const { address } = await daemonFor(t, ['--statement-timeout', '2s']);
+    const args = [at('transactions/failed_read.py'), at('../../docs/transactions.md'), address];
+    const { stdout } = await promisify(execFile)(...outside(python.command, args));
+    t.equal(stdout, "9\n['next']\n");
+  },
+);
