@@ -122,6 +122,10 @@ t.test('servers get their certificates by tokens, one command for each', async (
     const token = (await invite()).out.trim();
 
     t.match(await dqlited(['cert', 'renew', '--join', token, `${data(2)}-tls`]), { code: 0 });
+    t.match(await dqlited(['cert', 'renew', '--join', token, `${data(2)}-tls`]), {
+      code: 2,
+      err: /used already/,
+    });
 
     t.not(await readFile(file, 'utf8'), before);
     await checkCluster(t, first, certificates);

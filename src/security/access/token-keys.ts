@@ -1,4 +1,5 @@
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { UsageError } from '../../base/errors.ts';
 import { textOfFile } from '../../base/text-file.ts';
@@ -16,21 +17,34 @@ const advice = '`dqlited access key` makes a pair';
 export async function readTokenKeys(paths: readonly string[]): Promise<TokenKeys> {
   const keys = new Map<string, KeyObject>();
   for (const path of paths) {
-    const text = await textOf(path);
-    if (text.includes('PRIVATE KEY-----')) {
-      throw new UsageError(`${path} holds a private key: a server takes only the public one`);
-    }
-    const words =
-      text
-        .replace(pemBlock, '')
-        .replace(/^[ \t]*#.*/gm, '')
-        .match(/\S+/g) ?? [];
-    const found = [...(text.match(pemBlock) ?? []), ...words];
-    if (found.length === 0) throw new UsageError(`${path} holds no key: ${advice}`);
-    for (const one of found) {
-      const key = ed25519(() => publicKeyIn(one), `${path} holds something other than public keys`);
-      keys.set(String(key.export({ format: 'jwk' }).x), key);
-    }
+    const found = keysIn(await textOf(path), path);
+    if (found.size === 0) throw new UsageError(`${path} holds no key: ${advice}`);
+    for (const [name, key] of found) keys.set(name, key);
+  }
+  return keys;
+}
+
+/**
+ * Reads a file of a running server again. To empty or delete it is a way to remove its keys.
+ * @throws UsageError
+ */
+export async function rereadTokenKeys(path: string): Promise<TokenKeys> {
+  return keysIn(existsSync(path) ? await textOf(path) : '', path);
+}
+
+function keysIn(text: string, path: string): TokenKeys {
+  if (text.includes('PRIVATE KEY-----')) {
+    throw new UsageError(`${path} holds a private key: a server takes only the public one`);
+  }
+  const words =
+    text
+      .replace(pemBlock, '')
+      .replace(/^[ \t]*#.*/gm, '')
+      .match(/\S+/g) ?? [];
+  const keys = new Map<string, KeyObject>();
+  for (const one of [...(text.match(pemBlock) ?? []), ...words]) {
+    const key = ed25519(() => publicKeyIn(one), `${path} holds something other than public keys`);
+    keys.set(String(key.export({ format: 'jwk' }).x), key);
   }
   return keys;
 }

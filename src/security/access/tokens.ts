@@ -8,7 +8,7 @@ import { type Grant, hasExpired, TokenIdentity } from '../../gateway/ports/grant
 import { FileWatch } from '../../runtime/process/file-watch.ts';
 import type { AccessDependencies } from './access.ts';
 import { ClaimMistake, checkClaims, grantOf } from './token-claims.ts';
-import { readTokenKeys, type TokenKeys } from './token-keys.ts';
+import { readTokenKeys, rereadTokenKeys, type TokenKeys } from './token-keys.ts';
 
 /** Two names of the one algorithm for keys of the type Ed25519. */
 const algorithms = ['EdDSA', 'Ed25519'];
@@ -39,21 +39,26 @@ export class Tokens {
   readonly #checked = new Map<string, Identity>();
   /** Keys that this server trusted once, and trusts no more. */
   readonly #removed = new Set<string>();
+  /** The keys of each file, as they were when it could last be used. */
+  readonly #byFile: Map<string, TokenKeys>;
   #keys: TokenKeys;
 
   /** @throws UsageError when a file cannot be used */
   static async open(settings: TokenSettings, deps: AccessDependencies): Promise<Tokens> {
-    return new Tokens(settings, await readTokenKeys(settings.paths), deps);
+    const byFile = new Map<string, TokenKeys>();
+    for (const path of settings.paths) byFile.set(path, await readTokenKeys([path]));
+    return new Tokens(settings, byFile, deps);
   }
 
   private constructor(
     { audiences, paths }: TokenSettings,
-    keys: TokenKeys,
+    byFile: Map<string, TokenKeys>,
     deps: AccessDependencies,
   ) {
     this.#audiences = audiences;
     this.#paths = paths;
-    this.#keys = keys;
+    this.#byFile = byFile;
+    this.#keys = this.#allKeys();
     this.#deps = deps;
     this.#watch = new FileWatch(paths, () => void this.reload());
   }
@@ -79,22 +84,29 @@ export class Tokens {
     return this.#removed.has(key);
   }
 
-  /** Reads the files again. */
+  /** Reads the files again. A mistake in one of them does not hold back the changes in the others. */
   async reload(): Promise<void> {
-    try {
-      const after = await readTokenKeys(this.#paths);
-      const added = [...after.keys()].filter((key) => !this.#keys.has(key));
-      const removed = [...this.#keys.keys()].filter((key) => !after.has(key));
-      if (added.length + removed.length === 0) return;
-      this.#keys = after;
-      for (const key of added) this.#removed.delete(key);
-      for (const key of removed) this.#removed.add(key);
-      this.#deps.audit.record('access changed', { file: this.#paths.join(), added, removed });
-    } catch (error) {
-      if (!(error instanceof UsageError)) throw error;
-      const message = 'the keys for tokens cannot be used: the old ones stay';
-      this.#deps.logger.error({ err: error }, message);
+    for (const path of this.#paths) {
+      try {
+        this.#byFile.set(path, await rereadTokenKeys(path));
+      } catch (error) {
+        if (!(error instanceof UsageError)) throw error;
+        const message = 'the keys for tokens cannot be used: the old ones stay';
+        this.#deps.logger.error({ err: error }, message);
+      }
     }
+    const after = this.#allKeys();
+    const added = [...after.keys()].filter((key) => !this.#keys.has(key));
+    const removed = [...this.#keys.keys()].filter((key) => !after.has(key));
+    if (added.length + removed.length === 0) return;
+    this.#keys = after;
+    for (const key of added) this.#removed.delete(key);
+    for (const key of removed) this.#removed.add(key);
+    this.#deps.audit.record('access changed', { file: this.#paths.join(), added, removed });
+  }
+
+  #allKeys(): TokenKeys {
+    return new Map([...this.#byFile.values()].flatMap((keys) => [...keys]));
   }
 
   close(): void {

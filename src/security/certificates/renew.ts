@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '../../base/errors.ts';
 import { type Credentials, signCertificate } from './authority.ts';
@@ -31,7 +32,15 @@ export async function renewByToken(
   const parsed = parseToken(token);
   if (parsed === undefined) throw new UsageError('a part of the token in --join is wrong');
   const { hosts } = await certificateIn(directory);
+  const path = join(directory, fileNames.certificate);
+  const before = await readFile(path, 'utf8');
   await obtainCertificate(directory, parsed, hosts);
+  // A server repeats its first answer to a token, in case that answer was lost.
+  if (before === (await readFile(path, 'utf8'))) {
+    throw new UsageError(
+      'the token was used already, so nothing was renewed: make a new one with `dqlited cluster invite`',
+    );
+  }
   return certificateIn(directory);
 }
 

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { statSync, writeFileSync } from 'node:fs';
+import { rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
@@ -286,6 +286,19 @@ t.test('the commands make keys and tokens, and a running server changes its keys
   writeFileSync(keyFile, String(raw));
   t.match(await open.closed, /^1008 .*its key was removed/);
   t.strictSame([await statusOf(full), await statusOf(token)], [401, 200]);
+  for (const remove of [() => writeFileSync(keyFile, '# none\n'), () => rmSync(keyFile)]) {
+    for (const [change, status] of [
+      [remove, 401],
+      [() => writeFileSync(keyFile, String(raw)), 200],
+    ] as const) {
+      change();
+      process.kill(leader.processId, 'SIGHUP');
+      await until(
+        async () => (await statusOf(token)) === status,
+        () => `the status ${status}`,
+      );
+    }
+  }
   await t.rejects(readTokenKeys([key]), /holds a private key/);
 });
 
