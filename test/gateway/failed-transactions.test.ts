@@ -322,3 +322,14 @@ t.test('query_only refuses a write before its snapshot is found to be stale', as
     t.equal(await a.exec(debit), 'failure 8 attempt to write a readonly database');
   }
 });
+
+t.test('a commit whose temporary tables cannot be kept is no definite failure', async (t) => {
+  const { a, b } = await open();
+  await a.exec('CREATE TEMP TABLE m (v)');
+  await a.query('PRAGMA temp.max_page_count = 10');
+  await a.exec(`BEGIN; ${debit}`);
+  await a.query(long);
+  t.match(await a.exec('INSERT INTO m VALUES (zeroblob(100000))'), ok);
+  t.match(await a.exec('COMMIT'), /^failure 10506 .*temporary tables could not be kept/);
+  t.equal(await b.query(balances), '90 100');
+});

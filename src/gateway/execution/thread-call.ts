@@ -7,7 +7,7 @@ import type { LongStatement, ThreadStatement } from '../../sql/thread/sql-thread
 import type { Version } from '../../vfs/versions/version.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { Answer, Stopped } from './attempt.ts';
-import type { ExecutionContext, Requester } from './context.ts';
+import { type ExecutionContext, type Requester, sessionSurvives } from './context.ts';
 import { ThreadDeadline } from './thread-deadline.ts';
 
 /** How a statement has ended on an SQL thread. */
@@ -154,9 +154,16 @@ export class ThreadCall {
     const { commits, connection, requester } = this.#context;
     yield* commits.takeOver(done);
     const { failure, state } = done;
-    // The statement is committed by now.
-    if (state !== undefined)
-      yield* inTurns(requester, connection.writeState(state), 'leadershipLost');
+    try {
+      if (state !== undefined)
+        yield* inTurns(requester, connection.writeState(state), 'leadershipLost');
+    } catch (error) {
+      if (done.written === undefined || !sessionSurvives(this.#context, error)) throw error;
+      if (error.code === 'leadershipLost') throw error;
+      // The statement is committed by now, and a definite error would invite a retry.
+      const cause = `the temporary tables could not be kept after the commit (${error.message})`;
+      throw DqliteError.of('leadershipLost', cause);
+    }
     if (failure !== undefined) throw this.#errorOf(failure);
   }
 
