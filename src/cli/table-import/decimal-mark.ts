@@ -32,9 +32,11 @@ export function decimalMarkOf(
     (column) => column.ambiguous && column.hasNumbersWith('.') && column.hasNumbersWith(','),
   );
   if (comma !== undefined) {
-    // Where commas separate the cells, "1,2" may be a list, and is too little to make 1.250 thousands.
+    // Where commas separate the cells, "1,2" may be a list or a slip, and is too little to make 1.250 thousands.
     const showsThousands = columns.some((column) => column.proofOf(',')?.includes('.'));
-    const pointed = open.find(({ ambiguous }) => ambiguous?.includes('.'))?.ambiguous;
+    const pointed = columns.find(
+      (column) => column.ambiguous?.includes('.') && column.hasNumbersWith(','),
+    )?.ambiguous;
     if (delimiter !== ',' || showsThousands || pointed === undefined) return ',';
     throw ask(`has numbers like ${shown(pointed)} and like ${shown(comma)}`);
   }

@@ -56,6 +56,7 @@ export class DeclaredColumn {
   readonly #seen = { any: false, notBase64: false, notHex: false, notPrefixed: false, long: false };
   #encoding: BlobEncoding = 'text';
   #isSample = false;
+  #isCsv = false;
   readonly #misfits = new Tally();
 
   constructor(column: ExistingColumn, blobs: BlobEncoding | undefined) {
@@ -95,6 +96,7 @@ export class DeclaredColumn {
     const hasOnlyLiterals = format === 'csv' && any && !notPrefixed;
     this.#encoding = this.#named ?? (notBase64 || hasOnlyLiterals ? 'text' : 'base64');
     this.#isSample = isSample && this.#named === undefined;
+    this.#isCsv = format === 'csv';
   }
 
   /** Forgets the misfits, before the file is read again. */
@@ -142,6 +144,8 @@ export class DeclaredColumn {
     if (this.kind === 'other') return changedByAffinity.test(text) ? undefined : value;
     if (this.kind === 'boolean' && trueWords.test(text)) return { type: 'integer', value: 1n };
     if (this.kind === 'boolean' && falseWords.test(text)) return { type: 'integer', value: 0n };
+    // The CSV reader has tried the notation of the file, and 1.250 may mean something else there.
+    if (this.#isCsv) return undefined;
     const number = decimalValue(text.trim(), this.expectation);
     return number === undefined || number.isRounded ? undefined : this.#fitted(number);
   }

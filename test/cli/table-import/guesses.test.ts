@@ -102,6 +102,10 @@ t.test('all columns together show what a point in a number means', async (t) => 
     await rowsOf('tags,kg\n"1,2",1.250\n"3,10",2.500\n'),
     /"1.250" and like "1,2".*--decimal/,
   );
+  t.match(await rowsOf('item,kg\na,1.250\nb,"2,5"\n'), /"1.250" and like "2,5".*--decimal/);
+  t.match(await load('a;b\n3.5;x\n2,5;y\n', { decimal: ',' }, 'CREATE TABLE t(a DECIMAL, b)'), {
+    said: /a is declared DECIMAL.*"3.5"/,
+  });
   t.equal(await rowsOf('a;b\n1.200;3,5\n', {}, 'CREATE TABLE t(a DATE, b REAL)'), '1.2|3.5');
   const late = await load(`a\tb\n${numbered(20_000, () => '12.500\t1')}1.200\t1.250.000\n`);
   t.equal(late.rows[0][0], 12_500n);
