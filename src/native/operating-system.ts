@@ -16,7 +16,7 @@ export interface OperatingSystem {
   openThreadTimes(): { read(): ThreadTimes; close(): void } | undefined;
   /** The memory that this process has. */
   residentBytes(): number;
-  /** The file that lists the cgroups of this process. Undefined: this system has none. */
+  /** The file that lists the cgroups of this process, or undefined on a system without cgroups. */
   readonly cgroupsFile?: string;
   /** The open files and sockets of this process. */
   descriptors(): number[];

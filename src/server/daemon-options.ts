@@ -116,7 +116,7 @@ export function raftThreadOptions(
   };
 }
 
-/** How many dead buffers a thread may pile up. Undefined: V8 decides. */
+/** How many dead buffers a thread may pile up. If undefined, V8 decides. */
 export function garbageBytes(config: Config): number | undefined {
   if (config.witness) return witnessGarbageBytes;
   const budget = memoryBudget(config);

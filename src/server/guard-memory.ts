@@ -17,7 +17,7 @@ interface GuardedModules {
   readonly threads: ThreadPool;
 }
 
-/** Starts watching the memory of the process. Undefined: it has no limit, or is an application's. */
+/** Starts watching the memory of the process. Returns undefined if there is no limit, or the server is embedded. */
 export function guardMemory(
   deps: DaemonDependencies,
   { queue, store, threads }: GuardedModules,

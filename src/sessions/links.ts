@@ -13,7 +13,7 @@ export interface LinksDependencies {
   readonly gateway: Gateway;
   /** Opens connections to other servers. */
   readonly dial: Dial;
-  /** What `dial` presents to them. It is another object after a renewal. */
+  /** The certificates that `dial` presents. A renewal replaces the object. */
   readonly credentials: () => object | undefined;
   /** The name of the front end, which lists of running statements show as the client. */
   readonly frontEnd: string;

@@ -27,7 +27,7 @@ export interface RaftThreadData {
   readonly storage: RaftStorageOptions;
   /** Log lines below this level do not leave the Raft thread. */
   readonly logLevel: string;
-  /** See `collectEarly`. Undefined: V8 decides when to collect garbage. */
+  /** See `collectEarly`. If undefined, V8 decides when to collect garbage. */
   readonly garbageBytes?: number | undefined;
   readonly trace: TraceOptions;
   /** Undefined: the servers speak with each other in plain text. */

@@ -212,7 +212,7 @@ export class Executor {
     return { statement: new RemoteStatement(sql.slice(offset, tail), details), tail };
   }
 
-  /** Undefined: the statement expands so much that an SQL thread has to compile it. */
+  /** Returns undefined if the statement expands so much that an SQL thread has to compile it. */
   #compileHere(sql: Uint8Array, offset: number, purpose: Purpose): Prepared | undefined {
     const { connection, sqlThreads } = this.#context;
     if (purpose === 'describe') this.#reads.catchUp();

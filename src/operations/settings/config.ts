@@ -219,7 +219,7 @@ export function electionTimeoutMs({ networkLatency }: Config): number {
   return 15 * networkLatency;
 }
 
-/** How the server divides --memory-limit, or else the limit of its cgroup. Undefined: it has neither. */
+/** How the server divides --memory-limit, or else the limit of its cgroup. Undefined if it has neither. */
 export function memoryBudget({
   cgroupMemory,
   memory,

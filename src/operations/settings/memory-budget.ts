@@ -1,7 +1,7 @@
 const KIB = 1024;
 const MIB = 1024 ** 2;
 
-/** What a busy server needs whatever its settings are: Node.js, the program, and two heaps. */
+/** The memory that a busy server needs with any settings: Node.js, the program, and two heaps. */
 const fixedBytes = 192 * MIB;
 /** With less than this to divide, a server cannot run large statements. */
 const leastDividedBytes = 128 * MIB;

@@ -33,7 +33,7 @@ export interface MemoryGuardDependencies {
   readonly residentBytes: () => number;
   /** Frees garbage, idle threads and spare buffers. */
   readonly reclaim: () => Promise<void>;
-  /** Where requests wait. Undefined: the server holds back none. */
+  /** Where requests wait for memory. Undefined if the server applies no backpressure. */
   readonly queue: GuardedQueue | undefined;
   /** Called in each interval in which requests are held back. */
   readonly onThrottle: (residentBytes: number) => void;

@@ -21,7 +21,7 @@ export interface SqlThreadData {
   readonly engine: CompiledEngine;
   readonly limits: Partial<EngineLimits>;
   readonly pageLimits: PageStoreLimits;
-  /** Undefined: the process has no memory limit to enforce. */
+  /** Undefined if the process has no memory limit to enforce. */
   readonly headroom?: SharedHeadroom | undefined;
   /** Where the thread puts what does not fit into the memory. */
   readonly directory: string;
