@@ -6,15 +6,21 @@ interface Line {
   readonly error?: { readonly code: string; readonly message: string };
 }
 
-const HEARTBEAT_MS = 5000;
-/** A server that has lost its power, or its cluster, sends no heartbeats and no end. */
-const SILENCE_MS = 4 * HEARTBEAT_MS;
+/** The server sends a heartbeat this often, but only while it knows that the last result is current. */
+export const HEARTBEAT_MS = 500;
+/** A server that has lost its power never closes the connection, so a silent one is given up after this time. */
+const SILENCE_MS = 20_000;
 
-/** The rows of a SELECT, and again whenever they change. It ends only by an error. @throws RequestFailed */
+/**
+ * Yields the rows of a SELECT, and again whenever they change. Only an error ends it.
+ * @param onHeard called whenever the server has sent something, be it only a heartbeat
+ * @throws RequestFailed
+ */
 export async function* liveRows(
   database: string,
   { sql, args }: Statement,
   signal: AbortSignal,
+  onHeard: () => void,
 ): AsyncGenerator<NonNullable<Line['rows']>> {
   const ended = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -33,6 +39,7 @@ export async function* liveRows(
       const { value } = await reader.read().catch(() => ({ value: undefined }));
       clearTimeout(timer);
       if (value === undefined) throw noAnswer();
+      onHeard();
       const lines = (rest + value).split('\n');
       rest = lines.pop() ?? '';
       for (const text of lines.filter((line) => line !== '')) {

@@ -44,6 +44,15 @@ export function stateOf(live: Live): State {
   return { tone: toneOf(first), short: titleOf(first), long };
 }
 
+/** Why this server cannot know whether its data is current. Returns undefined when nothing speaks against it. */
+export function whyOutOfTouch({ conditions, problem, status }: Live): string | undefined {
+  if (problem !== undefined) return 'The server does not answer.';
+  if (status.stoppedBecause !== undefined) return 'This server has stopped.';
+  const hasLeader =
+    status.leader !== undefined && !conditions.some(({ name }) => name === 'no_leader');
+  return hasLeader ? undefined : 'This server cannot reach a leader.';
+}
+
 function stateOfMembers({ problem, status }: Live): State {
   if (problem !== undefined) return { tone: 'bad', short: 'No answer', long: problem };
   const { leader, noLeaderBecause, servers, stoppedBecause, toleratedFailures } = status;

@@ -14,12 +14,8 @@ import { TablePage } from './table.tsx';
 const MAX_ROWS = 200;
 
 /** The databases with their size and use. The address may name one database, and a table of it. */
-export function Databases({
-  live: { status },
-  viewer,
-  rest: [chosen, table],
-  parameters,
-}: PageProps) {
+export function Databases({ live, viewer, rest: [chosen, table], parameters }: PageProps) {
+  const { status } = live;
   const { problem, value = [] } = usePolled<Database[]>('/api/databases', 2000);
   const leads = status.state === 'leader';
   const [filter, setFilter] = useState('');
@@ -31,6 +27,7 @@ export function Databases({
     return (
       <TablePage
         key={key}
+        live={live}
         database={chosen}
         table={table}
         parameters={parameters}

@@ -1,6 +1,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { addressOf, setParameters } from '../address.ts';
 import { Notice } from '../components/notice.tsx';
+import type { Live } from '../live.ts';
+import { whyOutOfTouch } from '../state.ts';
 import { whyReadOnly } from '../table/description.ts';
 import { RowEdits } from '../table/edits.ts';
 import { Filters } from '../table/filters.tsx';
@@ -12,6 +14,7 @@ import { Schema } from '../table/schema.tsx';
 import { parametersOf, type View, viewOf } from '../table/view.ts';
 
 interface TablePageProps {
+  readonly live: Live;
   readonly database: string;
   readonly table: string;
   /** The address's parameters hold the view, so a link to the page shows the same rows. */
@@ -23,11 +26,16 @@ interface TablePageProps {
 /** A pause in the typing of a filter, after which the query runs. */
 const TYPING_MS = 150;
 
+const tones = { Live: 'good', 'Loading…': '', 'Not current': 'warn' } as const;
+
 /** A table as a grid that follows the database. */
-export function TablePage({ database, table, parameters, mayWrite }: TablePageProps) {
+export function TablePage({ live, database, table, parameters, mayWrite }: TablePageProps) {
   const view = viewOf(parameters);
   const settled = useSettled(String(parameters));
-  const { shown, problem } = useLiveRows(database, table, viewOf(new URLSearchParams(settled)));
+  const rows = useLiveRows(database, table, viewOf(new URLSearchParams(settled)));
+  const { shown, problem } = rows;
+  const silence = rows.isSilent ? 'The server has stopped confirming these rows.' : undefined;
+  const doubt = whyOutOfTouch(live) ?? silence;
   const [openRow, setOpenRow] = useState<OpenRow>();
   const [rowProblem, setRowProblem] = useState<string>();
   const [showsSchema, setShowsSchema] = useState(true);
@@ -50,7 +58,9 @@ export function TablePage({ database, table, parameters, mayWrite }: TablePagePr
     }
   };
   const readOnly = mayWrite === false ? 'You may only read.' : shown && whyReadOnly(shown.table);
-  const isCurrent = shown && String(parametersOf(shown.view)) === String(parametersOf(view));
+  const isLoaded =
+    shown && rows.isFollowing && String(parametersOf(shown.view)) === String(parametersOf(view));
+  const freshness = (problem ?? doubt) ? 'Not current' : isLoaded ? 'Live' : 'Loading…';
   const addFilter = (column = ''): void =>
     change({ filters: [...view.filters, { column, operator: '=', text: '' }], page: view.page });
   return (
@@ -61,13 +71,19 @@ export function TablePage({ database, table, parameters, mayWrite }: TablePagePr
           <a href={addressOf('databases', database)}>{database}</a> / {table}
         </h1>
         {shown && (
-          <p class={`state ${problem ? 'warn' : 'good'}`} role="status">
+          <p class={`state ${tones[freshness]}`} role="status">
             <span class="dot" />
-            {problem ? 'Not current' : 'Live'}
+            {freshness}
           </p>
         )}
       </div>
-      {problem && <Notice tone="bad">{problem}</Notice>}
+      {/* A server that does not answer at all is reported above every page. */}
+      {problem && !live.problem && <Notice tone="bad">{problem}</Notice>}
+      {doubt && !problem && !live.problem && (
+        <Notice tone="warn">
+          {doubt} {shown && 'The rows may be out of date.'}
+        </Notice>
+      )}
       {rowProblem && <Notice tone="warn">{rowProblem}</Notice>}
       {shown === undefined && !problem && <p class="quiet">Loading…</p>}
       {shown === undefined && problem && parameters.size > 0 && (
@@ -113,12 +129,7 @@ export function TablePage({ database, table, parameters, mayWrite }: TablePagePr
           />
           <div class="beside">
             <div class="rows">
-              <section
-                ref={grid}
-                class="grid"
-                aria-label="Rows"
-                aria-busy={!isCurrent || problem !== undefined}
-              >
+              <section ref={grid} class="grid" aria-label="Rows" aria-busy={freshness !== 'Live'}>
                 <Grid
                   shown={shown}
                   action={readOnly ? 'View' : 'Edit'}

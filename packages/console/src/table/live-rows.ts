@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { RequestFailed } from '../api.ts';
-import { liveRows } from '../live-query.ts';
+import { HEARTBEAT_MS, liveRows } from '../live-query.ts';
 import { type Description, describe } from './description.ts';
 import { decoded, type StoredValue } from './values.ts';
 import { parametersOf, queryOf, type View } from './view.ts';
@@ -24,11 +24,23 @@ export interface Shown {
 
 export interface LiveRows {
   readonly shown?: Shown;
-  /** Why `shown` does not follow the database at present. */
+  /** The error that has ended the live query. */
   readonly problem?: string | undefined;
+  /** The live query that delivered `shown` is still open. */
+  readonly isFollowing?: boolean;
+  /** The heartbeats have stopped, so the server no longer vouches for `shown`. */
+  readonly isSilent?: boolean;
+}
+
+/** Receives what happens to a live query. */
+interface Listener {
+  tell(news: LiveRows): void;
+  heard(): void;
 }
 
 const RETRY_MS = 1000;
+/** One late heartbeat is no reason for doubt, but several missing ones are. */
+const DOUBT_MS = 4 * HEARTBEAT_MS;
 /** An error without a code is a broken connection. */
 const passingErrors = [undefined, 'NO_LEADER', 'STOPPING', 'BUSY', 'TOO_MANY_SUBSCRIPTIONS'];
 
@@ -39,10 +51,22 @@ export function useLiveRows(database: string, table: string, view: View): LiveRo
   useEffect(() => {
     if (!isVisible) return undefined;
     const left = new AbortController();
-    void follow(database, table, view, left.signal, (news) => {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const tell = (news: LiveRows): void => {
       if (!left.signal.aborted) setState((last) => ({ ...last, ...news }));
-    });
-    return () => left.abort();
+    };
+    const heard = (): void => {
+      clearTimeout(timer);
+      timer = setTimeout(() => tell({ isSilent: true }), DOUBT_MS);
+      // Returning the same state spares the grid a redraw for each heartbeat.
+      setState((last) => (last.isSilent ? { ...last, isSilent: false } : last));
+    };
+    void follow(database, table, view, left.signal, { tell, heard });
+    return () => {
+      tell({ isFollowing: false });
+      clearTimeout(timer);
+      left.abort();
+    };
   }, [database, table, String(parametersOf(view)), isVisible]);
   return state;
 }
@@ -62,7 +86,7 @@ async function follow(
   name: string,
   view: View,
   signal: AbortSignal,
-  tell: (news: LiveRows) => void,
+  { tell, heard }: Listener,
 ): Promise<void> {
   /** A query that has failed by itself, such as by a time limit, runs again only under another schema. */
   let failedStamp: string | undefined;
@@ -72,15 +96,16 @@ async function follow(
       table = await describe(database, name, signal);
       if (table.stamp !== failedStamp) {
         failedStamp = undefined;
-        for await (const shown of pagesOf(database, table, view, signal)) {
-          tell({ shown, problem: undefined });
+        for await (const shown of pagesOf(database, table, view, signal, heard)) {
+          tell({ shown, problem: undefined, isFollowing: true });
         }
+        tell({ isFollowing: false });
         continue;
       }
     } catch (error) {
       if (!(error instanceof RequestFailed)) throw error;
       failedStamp = passingErrors.includes(error.code) ? undefined : table?.stamp;
-      tell({ problem: error.message });
+      tell({ problem: error.message, isFollowing: false });
     }
     await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
@@ -92,9 +117,11 @@ async function* pagesOf(
   table: Description,
   view: View,
   signal: AbortSignal,
+  onHeard: () => void,
 ): AsyncGenerator<Shown> {
   let before: ReadonlyMap<string, Row> | undefined;
-  for await (const [head = [], ...lines] of liveRows(database, queryOf(table, view), signal)) {
+  const results = liveRows(database, queryOf(table, view), signal, onHeard);
+  for await (const [head = [], ...lines] of results) {
     const [count, stamp] = head;
     if (stamp !== table.stamp) return;
     const rows = lines.map(([identity, ...encoded], at): Row => {
