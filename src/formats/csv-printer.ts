@@ -34,6 +34,8 @@ export class CsvPrinter implements RowPrinter {
     if (typeof text !== 'string') return text;
     // Unquoted, a leading space may be read as padding after the comma.
     if (text === '' || text.startsWith(' ') || hasAny(text, '",\r\n')) return quoted('', text);
+    // Unquoted, a line like `sep=;` declares the delimiter.
+    if (text.length === 5 && /^sep=/i.test(text)) return quoted('', text);
     return text.length <= PIECE_LENGTH ? text : encodedText(text, (piece) => piece);
   }
 }

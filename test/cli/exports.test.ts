@@ -52,7 +52,7 @@ t.test(
   'exporting a database that does not exist is an error, and an empty one is not',
   async (t) => {
     t.match(await sql(['shpo', '.dump']), {
-      code: 2,
+      code: 1,
       out: /^$/,
       err: /there is no database "shpo"/,
     });

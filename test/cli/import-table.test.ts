@@ -69,6 +69,7 @@ t.test(
       err: `stdin: gzip, windows-1252, cells separated by semicolons, decimal commas, header in line 3
 created my "t" (id INTEGER, name TEXT, zip TEXT, price REAL)
 skipped lines 1-2 (title)
+  1: Prices
 6 lines: 1 in the header, 3 in 3 rows, 2 skipped
 loaded 3 rows into my "t"\n`,
     });
@@ -305,7 +306,10 @@ t.test('a lost connection loads no row twice', async (t) => {
     proxy.addresses.join(),
   ];
   proxy.arm({ afterBytes: 100_000, cuts: true });
-  t.match(await dqlited(args), { code: 0 });
+  t.match(await dqlited(args), {
+    code: 0,
+    err: /interrupted \(.+\); nothing was loaded, starting over/,
+  });
   proxy.arm({ atText: 'COMMIT', losesAnswer: true });
   t.match(await dqlited(args), { code: 1, err: /either all rows or none/ });
   t.equal(await judged('cut', 'SELECT count(*) FROM t'), '60000');

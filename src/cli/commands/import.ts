@@ -70,6 +70,26 @@ Examples:
   );
 }
 
+/** Wraps an attempt to import, so that each call after a failed one tells the user why it starts over. */
+export function announcingRetries<A extends unknown[], T>(
+  terminal: Terminal,
+  attempt: (...args: A) => Promise<T>,
+): (...args: A) => Promise<T> {
+  let cause: string | undefined;
+  return (...args) => {
+    if (cause !== undefined) {
+      say(
+        terminal,
+        `the import was interrupted (${cause}); nothing was loaded, starting over with the current leader`,
+      );
+    }
+    return attempt(...args).catch((error: Error) => {
+      cause = error.message;
+      throw error;
+    });
+  };
+}
+
 /** Adds the rows of a file to a table. Begins again when the leader changes before the commit. */
 async function importRows(
   terminal: Terminal,
@@ -82,11 +102,13 @@ async function importRows(
   const signal = signalOf({ timeoutMs: options.timeout });
   const leader = new LeaderAccess(options.servers, options.dial, signal);
   await withSourceFile(terminal, path, (file) =>
-    leader.repeating(() =>
-      leader.withConnection(async (connection) => {
-        const opened = await DatabaseConnection.open(connection, database, signal);
-        await loadTable(terminal, file, options, opened, signal);
-      }),
+    leader.repeating(
+      announcingRetries(terminal, () =>
+        leader.withConnection(async (connection) => {
+          const opened = await DatabaseConnection.open(connection, database, signal);
+          await loadTable(terminal, file, options, opened, signal);
+        }),
+      ),
     ),
   );
 }
@@ -104,9 +126,11 @@ export async function importFile(
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
-    const { isCompared } = await leader
-      .repeating(() => loadFile(file, { leader, database, onProgress }))
-      .finally(() => bar.end());
+    const { isCompared } = await leader.repeating(
+      announcingRetries(terminal, () =>
+        loadFile(file, { leader, database, onProgress }).finally(() => bar.end()),
+      ),
+    );
     say(terminal, `loaded ${bytes} bytes into ${database}`);
     if (!isCompared) say(terminal, 'the leader computes no digest: only the size is compared');
     for (const warning of file.warnings(database)) say(terminal, warning);

@@ -1,7 +1,7 @@
 import { checkExists } from '../../admin/check-exists.ts';
-import { Databases } from '../../admin/databases.ts';
+import { Databases, NoSuchDatabase } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { UsageError } from '../../base/errors.ts';
+import { Failure, UsageError } from '../../base/errors.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { isOneOf } from '../../formats/sql-names.ts';
 import { say } from '../output/terminal.ts';
@@ -30,7 +30,10 @@ export async function printDump(session: ShellSession, args: readonly string[]):
       // The open transaction may be the one that creates the database.
       if (runner.hasUncommittedWrites) return;
       const leader = new LeaderAccess(options.servers, options.dial, session.limit());
-      await checkExists(new Databases(leader), runner.database);
+      await checkExists(new Databases(leader), runner.database).catch((error: unknown) => {
+        // The exit code is that of `dqlited dump`.
+        throw error instanceof NoSuchDatabase ? new Failure(error.message) : error;
+      });
     },
   };
   const dump = async (): Promise<void> => {

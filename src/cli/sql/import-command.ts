@@ -2,7 +2,7 @@ import { Command, CommanderError } from 'commander';
 import { effectsOf } from '../../../packages/client/src/effects.ts';
 import { notExecuted } from '../../../packages/client/src/repeating.ts';
 import { UsageError } from '../../base/errors.ts';
-import { importTimeoutMs } from '../commands/import.ts';
+import { announcingRetries, importTimeoutMs } from '../commands/import.ts';
 import { importTable } from '../table-import/import-table.ts';
 import type { TableOptions } from '../table-import/table.ts';
 import { tableOptions } from '../table-import/table-options.ts';
@@ -19,12 +19,13 @@ export async function runImport(session: ShellSession, args: readonly string[]):
   await session.runner.use(
     options.dryRun ? effectsOf('SELECT 1') : effectsOfLoad,
     signal,
-    (connection) =>
+    announcingRetries(session.terminal, (connection) =>
       importTable(session.terminal, session.pathOf(file), options, connection, signal).catch(
         (error) => {
           throw notExecuted(error);
         },
       ),
+    ),
   );
 }
 

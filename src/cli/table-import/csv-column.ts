@@ -23,6 +23,7 @@ import {
   textValue,
 } from './table.ts';
 import { roundingWarnings, Tally } from './tally.ts';
+import { TrailingZeros } from './trailing-zeros.ts';
 
 const marks = ['.', ','] as const;
 const nullValue: Value = { type: 'null' };
@@ -81,6 +82,7 @@ export class CsvColumn {
   readonly #rounded = new Tally();
   /** Whole numbers like (125), which were read as negative in a column that has no declared type. */
   readonly #negated = new Tally();
+  #zeros = new TrailingZeros();
   readonly #expectation: Expectation;
   /** How many groups of digits the numbers have. Codes like 123.456.789 all have the same count. */
   readonly #groupCounts = new Set<number>();
@@ -159,6 +161,7 @@ export class CsvColumn {
     const warnings = [
       ...(declared?.warnings ?? []),
       ...roundingWarnings(name, this.#rounded),
+      ...this.#zeros.warnings(name),
       ...this.#negated.warnings(
         (values) =>
           `${name} has whole numbers that were read as negative: ${values} (a TEXT column keeps them as they are)`,
@@ -183,6 +186,7 @@ export class CsvColumn {
     this.declared?.reset();
     this.#rounded.reset();
     this.#negated.reset();
+    this.#zeros = new TrailingZeros();
   }
 
   typeWith(mark: DecimalMark): 'INTEGER' | 'REAL' | 'TEXT' | 'BLOB' | 'empty' {
@@ -256,11 +260,13 @@ export class CsvColumn {
     const takesOnlyNumbers = this.declared?.kind === 'integer' || this.declared?.kind === 'real';
     const takesIntegers = isNumeric || type !== 'empty';
     const takesFractions = !isGuess && type === 'REAL';
+    const mayBeVersions = !isNumeric && mark === '.';
     const isNumberAtAll = (cell: string): boolean =>
       marks.some((one) => this.#numberIn(cell, this.#readings[one]));
     return (cell, line) => {
       const plain =
         (takesFractions && plainFractionIn(cell, mark)) || (takesIntegers && plainIntegerIn(cell));
+      if (plain && mayBeVersions && plain.type === 'float') this.#zeros.add(cell, line);
       if (plain) return plain;
       if (cell.trim() === '') return nullValue;
       if (isGuess && /[.,]/.test(cell) && isNumberAtAll(cell)) throw new SampleMisleads();

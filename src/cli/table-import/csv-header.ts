@@ -3,6 +3,7 @@ import {
   type CsvRecord,
   isFigure,
   isLabelled,
+  isProse,
   linesOf,
   reachOf,
   widthOf,
@@ -12,6 +13,9 @@ import {
 const comparedRows = 50;
 /** A title rarely has more lines of a key and a value than this. */
 const usualPairs = 10;
+/** The keys in the summary above a bank statement or a report. */
+const summaryKey =
+  /\b(account|bank|iban|bic|sort code|holder|owner|customer|client|name|statement|report|period|date|from|to|balance|currency|created|generated|exported|von|bis|compte|titulaire|solde|devise)\b|konto|kunde|inhaber|zeitraum|datum|saldo|währung|erstellt|sortierung/i;
 
 /** Where the table begins. Positions refer to the records that were searched. */
 export interface HeaderChoice {
@@ -122,8 +126,9 @@ function mayBeTable(above: readonly CsvRecord[], candidate: Candidate): boolean 
     const block = several.filter(({ cells }) => cells.length === length);
     // A title may have pairs of a key and a value, but hardly more columns.
     const wide = block.filter(({ cells }) => cells.filter((cell) => cell.trim()).length > 2);
-    if (block.length < 3) return wide.length === 2 && !isSubstantial;
-    if (role !== 'header' || wide.length > 2) return true;
+    if (wide.length > 1 || mayBePairedTable(block)) return true;
+    if (block.length < 3) return false;
+    if (role !== 'header') return true;
     const beginsWithNames = !block[0]?.cells.some((cell) => /\d/.test(cell));
     if (block.length > usualPairs && beginsWithNames) return true;
     // Padded lines that run straight into the table may be its own header and its first rows.
@@ -131,6 +136,17 @@ function mayBeTable(above: readonly CsvRecord[], candidate: Candidate): boolean 
     if (length === width && !followsGap && beginsWithNames && hasFigures) return true;
     return !isSubstantial && block.length > rows.length + 1;
   });
+}
+
+/** Whether lines with two values each may be a small table, rather than keys and their values. */
+function mayBePairedTable(block: readonly CsvRecord[]): boolean {
+  const [first, ...rest] = block.filter((one) => !isProse(one));
+  if (first === undefined || rest.length === 0) return false;
+  const lines = [first, ...rest];
+  const keys = lines.map(({ cells }) => cells[0] ?? '').filter((key) => summaryKey.test(key));
+  if (2 * keys.length > lines.length) return false;
+  const mayBeHeader = !first.cells.some((cell) => /\b\d+\b/.test(cell));
+  return mayBeHeader || 2 * rest.filter(({ cells }) => cells.some(isFigure)).length > rest.length;
 }
 
 /** Judges a record that fills more cells than any record above it. */
@@ -157,9 +173,9 @@ function judgeWider(candidate: Candidate, above: readonly CsvRecord[], isSpaced:
     if (several.length === 0) {
       if (isSetApart) return 'header';
       // The lines may be one column whose cells contain the delimiter, like "Doe, Jane" or "1,50".
-      const isProse = isSpaced || record.cells[1]?.startsWith(' ');
+      const hasSpace = isSpaced || record.cells[1]?.startsWith(' ');
       const isName = above.length === 1 && /^\s*\S+( \S+)?\s*$/.test(above[0]?.cells[0] ?? '');
-      const mayBeColumn = role === 'row' || isProse || isName || above.length > rows.length + 1;
+      const mayBeColumn = role === 'row' || hasSpace || isName || above.length > rows.length + 1;
       return mayBeColumn ? 'unknown' : 'header';
     }
     if (!isSetApart) return 'row';

@@ -73,8 +73,7 @@ export async function detectLayout(
   const { isWhole, text } = await source.start(sampleLength);
   const unquoted = text.replace(/"[^"]*(?:"|$)/g, '');
   const newline = countOf(unquoted, '\r') > 3 * countOf(unquoted, '\n') ? '\r' : '\n';
-  // Excel reads such a first line.
-  const declared = /^"?sep=(.)"?[,;\t]*[\r\n]/i.exec(text)?.[1];
+  const declared = declaredDelimiter(text, options, existing);
   const lineCount = options.skipFooter ? await countLines(source, newline) : undefined;
   const range = {
     first: 1 + (options.skip ?? (declared === undefined ? 0 : 1)),
@@ -123,6 +122,21 @@ export async function detectLayout(
   }
   const isQuoted = await usesQuotes(source, layout, lines, reading.width);
   return isQuoted ? layout : { ...layout, quote: undefined };
+}
+
+/** The delimiter in a first line like `sep=;`, which Excel reads. Undefined if that line is the header. */
+function declaredDelimiter(
+  text: string,
+  options: TableOptions,
+  existing: ExistingTable | undefined,
+): string | undefined {
+  const [line, quote, name = '', delimiter = ''] =
+    /^("?)(sep=(.))"?[,;\t]*[\r\n]/i.exec(text) ?? [];
+  if (line === undefined || options.skip === 0 || existing?.find(name)) return undefined;
+  // The CSV output quotes a column of this name.
+  const isExported =
+    quote !== '' && (options.null === '' || !text.includes(delimiter, line.length));
+  return isExported ? undefined : delimiter;
 }
 
 /** The beginning of a file. */

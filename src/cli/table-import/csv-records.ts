@@ -217,6 +217,21 @@ export async function* csvRecords(
   yield parser.parse(waiting, true);
 }
 
+/** Reads the lines in a range as they are written. */
+export async function readLines(
+  source: SourceText,
+  newline: CsvDialect['newline'],
+  range: LineRange,
+): Promise<string[]> {
+  const dialect = { delimiter: newline, newline, quote: undefined, isSpaced: false };
+  const lines: string[] = [];
+  for await (const records of csvRecords(source, dialect, range)) {
+    lines.push(...records.map(({ cells }) => cells.join('')));
+    if (lines.length > range.last - range.first) break;
+  }
+  return lines;
+}
+
 /** Splits a record that quotes hold together into one record for each of its lines. */
 export function linesOf(record: CsvRecord, { delimiter, newline }: CsvDialect): CsvRecord[] {
   if (record.lastLine === record.line) return [record];
@@ -235,7 +250,12 @@ export function reachOf({ cells }: CsvRecord): number {
   return cells.findLastIndex((cell) => cell.trim() !== '') + 1;
 }
 
-/** Whether a record has only empty cells. Spreadsheets save an empty row with its delimiters. */
+/** Whether a record has nothing but delimiters, which is how spreadsheets save an empty row. */
+export function isEmpty({ cells, quoted }: CsvRecord): boolean {
+  return quoted.length === 0 && cells.every((cell) => cell === '');
+}
+
+/** Whether all cells are empty or white space. Such a record says nothing about the layout, but may be a row. */
 export function isBlank({ cells }: CsvRecord): boolean {
   return cells.every((cell) => cell.trim() === '');
 }
@@ -252,6 +272,11 @@ export function widthOf(header: CsvRecord, next: CsvRecord = header): number {
 /** Whether a record begins with a label like "Account:", or is a comment. "#1" is an id. */
 export function isLabelled({ cells }: CsvRecord): boolean {
   return /^\s*#(?!\d)|:\s*$/.test(cells[0] ?? '');
+}
+
+/** Whether a record is one cell, or a sentence that was split at its punctuation. */
+export function isProse({ cells }: CsvRecord): boolean {
+  return cells.every((cell, i) => i === 0 || cell === '' || cell.startsWith(' '));
 }
 
 const amountOrTime =

@@ -1,11 +1,12 @@
 import { UsageError } from '../../base/errors.ts';
 import { counted } from '../../base/trace.ts';
+import { FooterJudge, isTotal, labelOf } from './csv-footer.ts';
 import { type CsvLayout, nameOfDelimiter } from './csv-layout.ts';
 import {
   type CsvRecord,
   csvRecords,
   isBlank,
-  isFigure,
+  isEmpty,
   isLabelled,
   reachOf,
   widthOf,
@@ -15,19 +16,10 @@ import type { SourceText } from './source-text.ts';
 import { badLine, SampleMisleads, shown, type TableOptions } from './table.ts';
 import { swallowedRows } from './tsv-quotes.ts';
 
-/** The first words of a row of sums or of a closing balance. */
-const totalLabel =
-  /^\s*((grand |sub)?totals?|sum|summe|gesamt(summe)?|(closing |ending |final )?balance|(end|schluss)?saldo|(neuer )?kontostand|solde)\s*(:|$|(as of|at|on|am|per|vom|au) )/i;
-/** How other remarks below a table begin. DOS programs end a file with Ctrl-Z. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: see above
-const remarkLabel = /^\s*(#|\*|\(\d+ \p{L}+( affected)?\)|\p{L}[\p{L} ]*:(\s|$)|\x1a)/u;
-
 /** A footer has at most this many records. They are held back until the file ends. */
 const maxFooterRecords = 1000;
 /** A footer with more lines of several cells than this may be a second table. */
 const usualFooterRecords = 10;
-/** This many rows show whether the first column holds figures. */
-const comparedRows = 50;
 
 /** The records of a file without its title, header, footer and empty rows. */
 export class CsvRows {
@@ -72,7 +64,7 @@ export class CsvRows {
     this.second = second;
     this.header = options.header === false ? undefined : first;
     this.width = widthOf(first, this.header && second);
-    if (first.problem !== undefined) throw this.misfit(first, '');
+    if (first.problem !== undefined) throw this.misfit(first);
     if (first.cells.some((cell) => cell.includes('\0'))) this.checkNul(first.line);
   }
 
@@ -95,11 +87,11 @@ export class CsvRows {
   }
 
   /** The error for a record that is not a row of the table. */
-  misfit({ cells, line, problem }: CsvRecord, footerAdvice: string): Error {
+  misfit({ cells, line, problem }: CsvRecord, footerAdvice = ''): Error {
     const { delimiter, isQuoteAssumed } = this.layout;
     if (isQuoteAssumed) return new SampleMisleads();
     const count = `${counted(cells.length, 'cell')} instead of ${this.width}, separated by ${nameOfDelimiter(delimiter)}`;
-    const flags = `see --delimiter, --quote${footerAdvice === '' ? ', --skip and --skip-footer' : ' and --skip'}`;
+    const flags = 'see --delimiter, --quote and --skip';
     const oneColumn = this.width === 1 ? 'if each line is one cell, add --delimiter none; or ' : '';
     const advice =
       problem === undefined
@@ -122,10 +114,16 @@ class RowPass {
   #lastLine = 0;
   /** Empty lines between rows mean that an empty line does not set a footer apart. */
   #gaps = 0;
-  #figures = 0;
+  readonly #judge: FooterJudge;
+  /** The first skipped line that `--null ''` would load. */
+  #firstNullLine: number | undefined;
+  #firstBlankRow: number | undefined;
+  /** The line of the first blank row below `#last`. */
+  #blankSince: number | undefined;
 
   constructor(file: CsvRows) {
     this.#file = file;
+    this.#judge = new FooterJudge(file.width);
   }
 
   /** @throws Failure for a line that is neither a row nor a footer */
@@ -144,25 +142,35 @@ class RowPass {
       yield this.#rows;
       this.#rows = [];
     }
-    this.#end();
+    const [firstHeld] = this.#held;
+    if (firstHeld === undefined) this.#warnOfTotal();
+    else this.#skipFooter(firstHeld);
+    this.#warnOfBlanks();
     account.skip('--skip-footer', layout.lines.last + 1, layout.lineCount ?? 0);
     yield this.#rows;
   }
 
   #take(record: CsvRecord): void {
-    if (this.#isEmpty(record)) this.account.skip('empty', record.line, record.lastLine);
+    if (isBlank(record)) this.#takeBlank(record);
     else if (this.#fits(record) && !this.#mayBeFooter(record)) {
       if (this.#held.length > 0) this.#release();
       this.#addRow(record);
-    } else if (this.#held.push(record) > maxFooterRecords) this.#release();
+    } else this.#hold(record);
   }
 
-  /** With `--null ''` a line of empty cells is how a row of NULLs is written. */
-  #isEmpty(record: CsvRecord): boolean {
-    if (!isBlank(record)) return false;
+  /** Quotes or spaces make a row of a blank line, and so does `--null ''`, which is how NULLs are exported. */
+  #takeBlank(record: CsvRecord): void {
     const { options, width } = this.#file;
-    if (record.cells.length !== width) return true;
-    return options.null !== '' && !(width === 1 && record.quoted.length === 1);
+    const fits = this.#fits(record);
+    if (!fits || (isEmpty(record) && options.null !== '')) {
+      this.account.skip('empty', record.line, record.lastLine);
+      if (fits && width > 1) this.#firstNullLine ??= record.line;
+    } else if (this.#held.length > 0) this.#hold(record);
+    else this.#addRow(record);
+  }
+
+  #hold(record: CsvRecord): void {
+    if (this.#held.push(record) > maxFooterRecords) this.#release();
   }
 
   #fits({ cells, problem }: CsvRecord): boolean {
@@ -174,50 +182,41 @@ class RowPass {
     return last !== undefined && line > last.lastLine + 1 && 2 * this.#gaps <= this.account.rows;
   }
 
-  /** Whether the rows so far begin with a number or a date. */
-  #beginsWithFigures(): boolean {
-    const { rows } = this.account;
-    return rows > 0 && this.#figures === Math.min(rows, comparedRows);
-  }
-
   /** Whether a record that has the width of a row looks like a footer all the same. */
   #mayBeFooter(record: CsvRecord): boolean {
     if (this.#held.length === 0 && !this.#isSetApart(record)) return false;
     if (this.#last === undefined || this.#file.options.skipFooter !== undefined) return false;
-    const label = labelOf(record);
-    if (totalLabel.test(label)) return true;
-    const hasEmptyCell = record.cells.some((cell) => cell.trim() === '');
-    const breaksColumn = this.#beginsWithFigures() && !isFigure(record.cells[0]);
-    return hasEmptyCell && label !== '' && (breaksColumn || remarkLabel.test(label));
-  }
-
-  /** Whether a record with the wrong number of cells is a remark, rather than a damaged row. */
-  #isRemark(record: CsvRecord): boolean {
-    if (record.problem !== undefined && !this.#isSetApart(this.#held[0] ?? record)) return false;
-    const label = labelOf(record);
-    if (totalLabel.test(label) || remarkLabel.test(label)) return true;
-    const isSetApart = this.#isSetApart(this.#held[0] ?? record);
-    if (!this.#beginsWithFigures()) return isSetApart && this.#last !== undefined;
-    return /\p{L}{2}/u.test(label) && !isFigure(label) && (isSetApart || !/^\s*\d/.test(label));
+    return this.#judge.mayBeFooter(record);
   }
 
   /** The held records turn out to lie inside the table. */
   #release(): void {
     for (const record of this.#held.splice(0)) {
-      if (!this.#fits(record)) throw this.#file.misfit(record, '');
+      if (!this.#fits(record))
+        throw this.#file.misfit(
+          record,
+          this.#last && 'if the table ends here, add --skip-footer; or ',
+        );
       this.#addRow(record);
     }
   }
 
   #addRow(record: CsvRecord): void {
     const { account } = this;
-    if (record.lastLine > record.line) this.#checkSwallowing(record);
-    if (this.#last !== undefined && record.line > this.#last.lastLine + 1) this.#gaps++;
-    if (account.rows < comparedRows && isFigure(record.cells[0])) this.#figures++;
     account.rows++;
     account.rowLines += record.lastLine - record.line + 1;
     this.#rows.push(record);
+    // Programs that quote every cell write an empty line like this, so it still sets a footer apart.
+    if (isBlank(record) && this.#file.options.null !== '') {
+      this.#firstBlankRow ??= record.line;
+      this.#blankSince ??= record.line;
+      return;
+    }
+    if (record.lastLine > record.line) this.#checkSwallowing(record);
+    if (this.#last !== undefined && record.line > this.#last.lastLine + 1) this.#gaps++;
+    this.#judge.learn(record);
     this.#last = record;
+    this.#blankSince = undefined;
   }
 
   #checkSwallowing(record: CsvRecord): void {
@@ -230,40 +229,56 @@ class RowPass {
     );
   }
 
-  #end(): void {
+  #warnOfBlanks(): void {
+    if (this.#firstBlankRow !== undefined) {
+      this.warnings.push(
+        `lines with only spaces or "" in their cells were loaded as rows, first line ${this.#firstBlankRow}`,
+      );
+    }
+    if (this.#firstNullLine !== undefined) {
+      this.warnings.push(
+        `lines with only delimiters were skipped, first line ${this.#firstNullLine} (--null '' loads them as rows of NULLs)`,
+      );
+    }
+  }
+
+  /** The flag that makes the table end before `line`. */
+  #flagFor(line: number): string {
+    return `--skip-footer ${this.#lastLine - line + 1 + (this.#file.options.skipFooter ?? 0)}`;
+  }
+
+  #warnOfTotal(): void {
+    const last = this.#last;
+    if (last === undefined || this.#file.options.skipFooter !== undefined || !isTotal(last)) return;
+    const advice = this.account.rows > 1 ? ` (${this.#flagFor(last.line)} leaves it out)` : '';
+    this.warnings.push(
+      `the last row begins with ${shown(labelOf(last))}, and was loaded like the others${advice}`,
+    );
+  }
+
+  /** Decides about the records that are still held at the end of the file. */
+  #skipFooter(first: CsvRecord): void {
     const { options, source } = this.#file;
     const held = this.#held;
-    const [first] = held;
-    const linesFrom = ({ line }: CsvRecord): number => this.#lastLine - line + 1;
-    if (first === undefined) {
-      const last = this.#last;
-      if (last === undefined || options.skipFooter !== undefined) return;
-      if (!totalLabel.test(labelOf(last))) return;
-      this.warnings.push(
-        `the last row begins with ${shown(labelOf(last))}, and was loaded like the others (--skip-footer ${linesFrom(last)} leaves it out)`,
-      );
-      return;
-    }
-    const flag = `--skip-footer ${linesFrom(first) + (options.skipFooter ?? 0)}`;
+    const start = this.#blankSince ?? first.line;
     if (held.every((record) => this.#fits(record))) {
       throw new UsageError(
-        `${source.name}, line ${first.line}: ${shown(labelOf(first))} may begin a footer or a row: say which with ${flag} or --skip-footer 0`,
+        `${source.name}, line ${first.line}: ${shown(labelOf(first))} may begin a footer or a row: say which with ${this.#flagFor(start)} or --skip-footer 0`,
       );
     }
-    const isFooter = held.every((record) => !this.#fits(record) && this.#isRemark(record));
+    const isSetApart = this.#isSetApart(first);
+    const isFooter = held.every(
+      (record) => !this.#fits(record) && this.#judge.isRemark(record, isSetApart),
+    );
     const tabular = held.filter((record) => reachOf(record) > 1 && !isLabelled(record)).length;
     const mayBeTable = tabular > 2 && tabular > Math.min(this.account.rows, usualFooterRecords);
     if (!isFooter || mayBeTable || options.skipFooter !== undefined) {
       const misfit = held.find((record) => !this.#fits(record)) ?? first;
-      throw this.#file.misfit(
-        misfit,
-        `if the table ends before line ${first.line}, add ${flag}; or `,
-      );
+      // Without a row above it, a footer would leave nothing to load.
+      const advice =
+        this.#last && `if the table ends before line ${start}, add ${this.#flagFor(start)}; or `;
+      throw this.#file.misfit(misfit, advice);
     }
     for (const { lastLine, line } of held) this.account.skip('footer', line, lastLine);
   }
-}
-
-function labelOf({ cells }: CsvRecord): string {
-  return cells.find((cell) => cell.trim() !== '') ?? '';
 }

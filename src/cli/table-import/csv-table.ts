@@ -2,11 +2,16 @@ import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import { type CellReader, CsvColumn } from './csv-column.ts';
 import { describeDelimiter, detectLayout } from './csv-layout.ts';
-import { type CsvRecord, isFigure } from './csv-records.ts';
+import { type CsvRecord, isFigure, readLines } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
 import { decimalMarkOf } from './decimal-mark.ts';
 import { DeclaredColumn } from './declared-column.ts';
-import { distinctNames, type ExistingColumn, type ExistingTable } from './existing-table.ts';
+import {
+  distinctNames,
+  type ExistingColumn,
+  type ExistingTable,
+  renameWarnings,
+} from './existing-table.ts';
 import type { SourceText } from './source-text.ts';
 import {
   badLine,
@@ -87,6 +92,7 @@ export async function csvTable(
     findings: [...findingsOf(file, mark), ...declaredColumns.flatMap(({ findings }) => findings)],
     report: () => [
       ...(existing?.generatedWarnings(described.map(({ name }) => name)) ?? []),
+      ...(existing ? [] : renameWarnings(names, newNames)),
       ...described.flatMap(({ name }, i) => columns[i]?.warnings(name) ?? []),
       ...pass.warnings,
       ...pass.account.report(),
@@ -95,6 +101,7 @@ export async function csvTable(
       pass = file.pass();
       for (const column of columns) column.reset();
       for await (const records of pass.chunks()) yield valuesOf(records, described, file);
+      await pass.account.addExcerpts((range) => readLines(source, layout.newline, range));
     },
   };
 }

@@ -84,7 +84,7 @@ export class ExistingTable {
 
 /** Names for the columns of a new table: none is empty, and no two are the same for SQLite. */
 export function distinctNames(given: readonly string[]): string[] {
-  const wanted = given.map((name, i) => name.replaceAll('\0', '').trim() || `column_${i + 1}`);
+  const wanted = given.map((name, i) => cleaned(name) || `column_${i + 1}`);
   const reserved = new Set(wanted.map(keyOf));
   const taken = new Set<string>();
   return wanted.map((first) => {
@@ -95,6 +95,21 @@ export function distinctNames(given: readonly string[]): string[] {
     taken.add(keyOf(name));
     return name;
   });
+}
+
+/** Tells the user which columns `distinctNames` has renamed because their name was taken. */
+export function renameWarnings(given: readonly string[], names: readonly string[]): string[] {
+  return given
+    .map(cleaned)
+    .flatMap((name, i) =>
+      name === '' || name === names[i] || names[i] === undefined
+        ? []
+        : `the name ${shown(name)} is there more than once: column ${i + 1} is called ${names[i]}`,
+    );
+}
+
+function cleaned(name: string): string {
+  return name.replaceAll('\0', '').trim();
 }
 
 function keyOf(name: string): string {

@@ -1,11 +1,9 @@
 import { parse } from 'lossless-json';
 import { counted } from '../../base/trace.ts';
 import { distinctNames } from '../../formats/distinct-names.ts';
+import { elementsOf, type JsonRecord, membersOf } from './json-members.ts';
 import type { SourceText } from './source-text.ts';
 import { badLine, type Chunk, countOf, maxRowLength, shown } from './table.ts';
-
-/** An object of a file. Its numbers are `LosslessNumber`s. */
-export type JsonRecord = Readonly<Record<string, unknown>>;
 
 /** The parser calls itself for each level. SQLite's functions for JSON have the same limit. */
 const maxDepth = 1000;
@@ -27,9 +25,9 @@ export async function* jsonRecords(source: SourceText): AsyncGenerator<Chunk<Jso
   const cutter = new ObjectCutter(source.name, head);
   const recordOf = ({ line, text }: { line: number; text: string }): JsonRecord => {
     const value = parsed(text, source.name, line);
-    if (!(names && Array.isArray(value))) return value as JsonRecord;
+    if (!(names && Array.isArray(value))) return membersOf(value as Record<string, unknown>, text);
     if (value.length === names.length) {
-      return Object.fromEntries(names.map((name, i) => [name, value[i]]));
+      return elementsOf(value, text).map((member, i) => [names[i] ?? '', member]);
     }
     throw badLine(
       source.name,

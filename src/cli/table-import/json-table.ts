@@ -1,9 +1,10 @@
-import { LosslessNumber, stringify } from 'lossless-json';
+import { LosslessNumber } from 'lossless-json';
 import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import { DeclaredColumn } from './declared-column.ts';
-import { distinctNames, type ExistingTable } from './existing-table.ts';
-import { type JsonRecord, jsonRecords } from './json-records.ts';
+import { distinctNames, type ExistingTable, renameWarnings } from './existing-table.ts';
+import { type JsonMember, type JsonRecord, NestedJson } from './json-members.ts';
+import { jsonRecords } from './json-records.ts';
 import { type ColumnType, decimalValue, type Expectation, fits, ValueKinds } from './numbers.ts';
 import type { SourceText } from './source-text.ts';
 import {
@@ -60,7 +61,7 @@ export async function jsonTable(
   for await (const { lineOf, rows } of jsonRecords(source)) {
     first ??= rows[0];
     for (const [row, record] of rows.entries()) {
-      for (const [key, member] of Object.entries(record)) {
+      for (const [key, member] of record) {
         if (!kinds.has(key)) {
           const target = existing?.find(key);
           if (target) declared.set(key, new DeclaredColumn(target, options.blobs));
@@ -106,7 +107,7 @@ export async function jsonTable(
     columns: columns.map((name, i) => ({ name, type: declaredTypes[types[i] ?? 'mixed'] })),
     findings: ['JSON', ...[...declared.values()].flatMap((column) => column.findings)],
     report: () => [
-      ...(existing?.generatedWarnings(names) ?? []),
+      ...(existing?.generatedWarnings(names) ?? renameWarnings(keys, names)),
       ...[...declared.values()].flatMap((column) => column.warnings),
       ...[...places].flatMap(([key, { rounded }]) => roundingWarnings(key, rounded)),
     ],
@@ -120,9 +121,8 @@ export async function jsonTable(
 
 /** Many services answer with one object around their rows. */
 function refuseWrapper(file: string, record: JsonRecord): void {
-  const hasObjects = (member: unknown): boolean =>
-    Array.isArray(member) && member[0]?.constructor === Object;
-  const key = Object.keys(record).find((one) => hasObjects(record[one]));
+  const [key] =
+    record.find(([, member]) => member instanceof NestedJson && member.text.startsWith('[{')) ?? [];
   if (key === undefined) return;
   throw new UsageError(
     `${file} is one object, and its rows may be in ${shown(key)}: pipe it through \`jq '.${JSON.stringify(key)}'\`, or load it as one row with --format jsonl`,
@@ -136,10 +136,9 @@ function valuesOf(
 ): Chunk<Row> {
   const valuesIn = (record: JsonRecord, row: number): Row => {
     const values: (Value | undefined)[] = [];
-    for (const key of Object.keys(record)) {
+    for (const [key, member] of record) {
       const place = places.get(key);
       if (place?.column === -1) continue;
-      const member = record[key];
       // SQLite would round a number that it converts to text.
       const isDigits = member instanceof LosslessNumber && place?.declared?.kind === 'text';
       const expectation = place?.declared?.expectation ?? 'nothing';
@@ -167,20 +166,21 @@ function valuesOf(
 }
 
 /** A member as the file has it, for a message. */
-function written(member: unknown): string {
-  const text = stringify(member) ?? '';
+function written(member: JsonMember): string {
+  const plain = typeof member === 'string' ? JSON.stringify(member) : String(member);
+  const text = member instanceof NestedJson ? member.text : plain;
   return text.length > 40 ? `${text.slice(0, 40)}…` : text;
 }
 
 /** Objects and arrays become JSON texts, and integers beyond 64 bits their digits. Undefined: SQLite cannot hold the value. */
-function valueOfMember(member: unknown, expectation: Expectation): Value | undefined {
+function valueOfMember(member: JsonMember, expectation: Expectation): Value | undefined {
   if (member === null) return { type: 'null' };
   if (typeof member === 'boolean') return { type: 'integer', value: member ? 1n : 0n };
   if (typeof member === 'string') {
     if (/\p{Surrogate}/u.test(member)) return undefined;
     return textValue(member);
   }
-  if (!(member instanceof LosslessNumber)) return { type: 'text', value: stringify(member) ?? '' };
+  if (member instanceof NestedJson) return { type: 'text', value: member.text };
   const number = decimalValue(member.value, expectation);
   if (number !== undefined) return number;
   if (!/[.e]/i.test(member.value)) return { type: 'text', value: member.value };

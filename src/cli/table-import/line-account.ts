@@ -1,16 +1,21 @@
 import { counted } from '../../base/trace.ts';
+import type { LineRange } from './csv-records.ts';
 
 /** Why lines were skipped. */
 export type SkipReason = 'title' | 'empty' | 'footer' | '--skip' | '--skip-footer';
 
 /** The report lists this many ranges for each reason, so that its memory is bounded. */
 const maxRanges = 1000;
+/** The report shows the text of this many lines of a title or a footer, up to this length. */
+const maxExcerptLines = 10;
+const maxExcerptLength = 100;
 
 interface Skipped {
   count: number;
   /** How many of the lines are in `ranges`. */
   listed: number;
   readonly ranges: [first: number, last: number][];
+  excerpt?: readonly string[];
 }
 
 /** Records what became of each line of a file: header, part of a row, or skipped. */
@@ -34,15 +39,37 @@ export class LineAccount {
     skipped.listed += count;
   }
 
+  /** Fetches the first lines of the title and the footer, so that the user can see what was left out. */
+  async addExcerpts(read: (range: LineRange) => Promise<string[]>): Promise<void> {
+    for (const [reason, skipped] of this.#skipped) {
+      if (reason === 'empty') continue;
+      const [first = 0] = skipped.ranges[0] ?? [];
+      const [, end = 0] = skipped.ranges.at(-1) ?? [];
+      const last = Math.min(end, first + maxExcerptLines - 1);
+      const excerpt = (await read({ first, last })).flatMap((text, i) => {
+        const cut = text.length > maxExcerptLength ? `${text.slice(0, maxExcerptLength)}…` : text;
+        return /[^\s,;|]/.test(text) ? `  ${first + i}: ${cut}` : [];
+      });
+      skipped.excerpt = last < end ? [...excerpt, '  …'] : excerpt;
+    }
+  }
+
   /** The lines that were skipped, and a sum over all lines of the file. */
   report(): string[] {
     let skippedLines = 0;
-    const lines = [...this.#skipped].map(([reason, { count, listed, ranges }]) => {
-      skippedLines += count;
-      const numbers = ranges.map(([first, last]) => (first === last ? first : `${first}-${last}`));
-      const more = count > listed ? ` and ${count - listed} more` : '';
-      return `skipped ${count === 1 ? 'line' : 'lines'} ${numbers.join(', ')}${more} (${reason})`;
-    });
+    const lines = [...this.#skipped].flatMap(
+      ([reason, { count, excerpt = [], listed, ranges }]) => {
+        skippedLines += count;
+        const numbers = ranges.map(([first, last]) =>
+          first === last ? first : `${first}-${last}`,
+        );
+        const more = count > listed ? ` and ${count - listed} more` : '';
+        return [
+          `skipped ${count === 1 ? 'line' : 'lines'} ${numbers.join(', ')}${more} (${reason})`,
+          ...excerpt,
+        ];
+      },
+    );
     const total = counted(this.headerLines + this.rowLines + skippedLines, 'line');
     const rows = `${this.rowLines} in ${counted(this.rows, 'row')}`;
     return [

@@ -77,10 +77,8 @@ function randomFile(random) {
   ];
   const hasWideFooter = !isPadded && chance(20);
   const below = hasWideFooter ? [[], ...wideFooter] : chance(40) ? [[], pick(footers)] : [];
-  const body = cells.flatMap((row, i) => [
-    ...(i > 0 && chance(3) ? [[]] : []),
-    row.map(([, text]) => text),
-  ]);
+  const spread = cells.flatMap((row, i) => (i > 0 && chance(3) ? [[], row] : [row]));
+  const body = spread.map((row) => row.map(([, text]) => text));
   const newline = pick(['\n', '\r\n']);
   const text = [...above, names, ...body, ...below].map(line).join(newline) + pick(['', newline]);
   const encoding = pick(['utf-8', 'utf-8', 'utf-16le', 'windows-1252']);
@@ -96,7 +94,10 @@ function randomFile(random) {
     '--header': { header: true },
     '--encoding': { encoding },
   };
-  const rows = cells.map((row) => row.map(([value]) => value));
+  // A line of quoted empty cells is a row.
+  const blank = types.map((type) => (type === 'integer' || type === 'real' ? null : ''));
+  const gap = isPadded && quoting === 'all' ? [blank] : [];
+  const rows = spread.flatMap((row) => (row.length === 0 ? gap : [row.map(([value]) => value)]));
   // Without any other sign of the notation, 12.500 has a decimal point, as the manual says.
   const written = cells.flatMap((row) => row.filter(([value]) => typeof value !== 'string'));
   const lacksEvidence = thousands === '.' && !written.some(([, cell]) => /,|\..*\./.test(cell));

@@ -35,7 +35,7 @@ t.test(
   async (t) => {
     const table = `Tag;Text;Betrag\n${numbered(7, (i) => `0${i}.01.2026;Kauf;-8,50`)}`;
     t.match(await load(`Konto Giro\n\n${table}\nKontostand;1.300,00 EUR\n`), {
-      said: /Betrag REAL.*lines 1-2 \(title\).*line 11 \(empty\).*line 12 \(footer\)\n12 lines: 1 in the header, 7 in 7 rows, 4 skipped/s,
+      said: /Betrag REAL.*lines 1-2 \(title\).*line 11 \(empty\).*line 12 \(footer\)\n {2}12: Kontostand;1.300,00 EUR\n12 lines: 1 in the header, 7 in 7 rows, 4 skipped/s,
     });
     for (const title of [
       numbered(300, (i) => `Zeile ${i};Wert, ${i}`),
@@ -181,7 +181,8 @@ t.test('a table is never skipped as the title or the footer of another', async (
     t.match(await rowsOf(people + footer), question);
     t.match(await rowsOf(people.replaceAll('\n', ',\n') + footer), question);
     t.match(await rowsOf(people.replace(/,.*/g, '') + footer), question);
-    t.equal((await load(people + footer, { skip: 0 })).rows.length, count);
+    t.match(await rowsOf(people + footer, { skip: 0 }), /--skip-footer 2/);
+    t.equal((await load(people + footer, { skip: 0, skipFooter: 2 })).rows.length, count);
   }
   t.match(await rowsOf('name,city\nAnn,Rome\nBob,Oslo\n\nCy,Bern,CH\nDi,Graz,AT\n'), /--skip 0 or/);
   t.match(await rowsOf(`a,b,c\nx,y,z\n\n${numbered(50, (i) => `p${i},q`)}`), /--skip-footer 50/);
@@ -321,3 +322,100 @@ t.test(
     t.strictSame(await select("SELECT 1 FROM sqlite_schema WHERE name = 'other'"), []);
   },
 );
+
+t.test('a line of spaces or quoted empty cells is a row', async (t) => {
+  for (const [line, row] of [
+    ['" "," "', ' | '],
+    ['"",""', '|'],
+    [' , ', ' | '],
+  ]) {
+    t.equal(await rowsOf(`a,b\nx,y\n${line}\nz,w\n`), `x|y / ${row} / z|w`);
+    t.equal(await rowsOf(`a,b\n${line}\nx,y\n${line}`), `${row} / x|y / ${row}`);
+  }
+  t.match(await load('a,b\nx,y\n"",""\n,\n  \n'), {
+    said: /loaded as rows, first line 3\n.*first line 4 \(--null '' loads.*\nskipped lines 4-5 \(empty\)/,
+  });
+  t.match(await rowsOf('"a","n"\n"x","1"\n"",""\n"Total","1"\n'), /--skip-footer 2 or/);
+});
+
+t.test('a damaged last row is not a footer', async (t) => {
+  const dated = 'day,item,n\n2026-01-01,Tea,2\n2026-01-02,Milk,3\n';
+  for (const last of [
+    'Pending,Coffee',
+    'Pending',
+    'Pending,Coffee,1,2',
+    ',Coffee',
+    '\nPending,Coffee',
+  ]) {
+    t.match(await rowsOf(`${dated}${last}\n`), /instead of 3.*--skip-footer 1/, last);
+  }
+  for (const file of [
+    'id,a,b\n#1,x,y\n#2,x\n',
+    'subject,a,b\nRe: tea,x,y\nRe: milk\n',
+    'name,a,b\nAnn,x,y\n\nBo,x\n',
+    'name,a,b\nShell,x,y\nTotal,x,y,z\n',
+  ]) {
+    t.match(await rowsOf(file), /instead of 3.*--skip-footer 1/, file);
+  }
+  for (const last of [
+    'End of report',
+    'Total,5',
+    '\nAvailable balance,5',
+    '\nPrices may change, of course',
+  ]) {
+    const { said } = await load(`${dated}${last}\n`);
+    t.match(said, `: ${last.trim()}\n`);
+    t.match(said, 'loaded 2 rows');
+  }
+  t.match((await load(dated, { skipFooter: 1 })).said, '(--skip-footer)\n  3: 2026-01-02,Milk,3\n');
+});
+
+t.test('--skip-footer is not advised where it would leave no row', async (t) => {
+  const schema = 'CREATE TABLE t(a, b, c)';
+  for (const file of ['a,b,c\n1,2\n3,4\n', 'a,b,c\n1,2\n3,4,5\n']) {
+    t.match(await rowsOf(file, {}, schema), /line 2: 2 cells instead of 3(?!.*--skip-footer)/);
+  }
+  t.match((await load('a,b\nTotal,5\n')).said, /loaded like the others\n/);
+});
+
+t.test('a small first table is not a title, but the summary of an account is', async (t) => {
+  const table = `\nday,n,sum\n${numbered(20, (i) => `2026-01-${10 + i},${i},2.5`)}`;
+  for (const first of [
+    'name,city\nAnn,Rome\n',
+    'item,qty\napple,3\npear,4\n',
+    'apple,3\npear,4\n',
+    'Account,Balance\nGiro,100\n',
+    'a,b,c,d\n1,2,3,4\n',
+    'item,2025\napple,3\npear,4\n',
+  ]) {
+    t.match(await rowsOf(first + table), /--skip/, first);
+  }
+  for (const title of ['Account,Giro\nFrom,2026-01-01\nTo,2026-01-31\n', 'Shop:,Rome\nTill:,3\n']) {
+    t.match((await load(title + table)).said, /\(title\)\n {2}1: .*loaded 20 rows/s, title);
+  }
+});
+
+t.test('renamed columns and lost trailing zeros get a warning', async (t) => {
+  t.match(
+    (await load('a,b,A\nx,y,z\n')).said,
+    /"A" is there more than once: column 3 is called A_2/,
+  );
+  t.match((await load('{"a":1,"A":2}')).said, /column 2 is called A_2/);
+  t.notMatch((await load(' a ,,b\nx,y,z\n')).said, /more than once/);
+  for (const other of ['1.1', '1.9']) {
+    t.match(
+      (await load(`v\n${other}\n1.10\n`)).said,
+      /"1.10" in line 3 was loaded as the number 1.1/,
+    );
+  }
+  for (const cells of ['1.10\n2.25\n3', '1.0\n2.25', '-1.5\n2.50']) {
+    t.notMatch((await load(`v\n${cells}\n`)).said, /versions/, cells);
+  }
+});
+
+t.test('JSON keeps the order of its keys', async (t) => {
+  const nested = '{"b":1,"10":[{"2":"a, \\"b\\": {","1":1.50}],"2":{},"isLosslessNumber":true}';
+  const { names, rows } = await load(`{ "z" : ${nested.replace('[', ' [\n')}, "7": [], "1": "x" }`);
+  t.strictSame([names, rows], [['z', '7', '1'], [[nested, '[]', 'x']]]);
+  t.strictSame((await load('{"name":"x","2020":1}')).names, ['name', '2020']);
+});

@@ -113,3 +113,29 @@ t.test('random tables come back the same from every format that can be imported'
   }
   t.pass(`${count} tables`);
 });
+
+t.test('blank rows, rows of NULLs and a column named sep=; come back from CSV', async (t) => {
+  for (const [definition, values] of [
+    [
+      'a TEXT, b TEXT',
+      "('x', 'y'), (' ', ' '), ('', ''), (NULL, NULL), ('Total', NULL), ('\t', '')",
+    ],
+    ['a TEXT', "(NULL), (' '), (''), ('x'), (NULL)"],
+    ['"sep=;" TEXT', "('c'), ('d'), ('a;b'), ('e')"],
+    ['"sep=," TEXT', "('a,b'), ('c')"],
+  ]) {
+    await exec(`DROP TABLE IF EXISTS source; CREATE TABLE source (${definition});
+      INSERT INTO source VALUES ${values}`);
+    const { out } = await sqlCommand(address, ['app', '--format', 'csv', 'SELECT * FROM source']);
+    const names = (await select("SELECT name FROM pragma_table_info('source')")).flat();
+    const rows = await select('SELECT * FROM source');
+    for (const schema of ['', `CREATE TABLE t (${definition})`]) {
+      const got = await load(out, { null: '' }, schema);
+      t.strictSame([got.names, got.rows], [names, rows], JSON.stringify([out, schema]));
+    }
+  }
+  // Without a table to compare with, the lines below could also be a header and a row.
+  const doubtful = '"sep=;"\na;b\nc\n';
+  t.match((await load(doubtful, { null: '' })).error, /--(skip|delimiter)/);
+  t.strictSame((await load(doubtful, {}, 'CREATE TABLE t("sep=;")')).rows, [['a;b'], ['c']]);
+});

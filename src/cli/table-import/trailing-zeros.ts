@@ -1,0 +1,31 @@
+import { shown } from './table.ts';
+
+/**
+ * Notices cells like 1.10 beside cells like 1.9. Programs write numbers with a fixed count of
+ * decimals or without trailing zeros, so a column that has both may hold versions or section numbers.
+ */
+export class TrailingZeros {
+  #fewestDecimals = Number.POSITIVE_INFINITY;
+  #hasNegative = false;
+  /** The first of the cells with the most decimals that end with a zero. */
+  #padded: { readonly cell: string; readonly line: number; readonly decimals: number } | undefined;
+
+  /** @param cell digits with a decimal point */
+  add(cell: string, line: number): void {
+    const decimals = cell.length - cell.indexOf('.') - 1;
+    this.#hasNegative ||= cell.startsWith('-');
+    this.#fewestDecimals = Math.min(this.#fewestDecimals, decimals);
+    if (cell.endsWith('0') && decimals > (this.#padded?.decimals ?? 1)) {
+      this.#padded = { cell, line, decimals };
+    }
+  }
+
+  warnings(column: string): string[] {
+    if (this.#padded === undefined || this.#hasNegative) return [];
+    const { cell, decimals, line } = this.#padded;
+    if (decimals === this.#fewestDecimals) return [];
+    return [
+      `${column} may hold versions or codes: ${shown(cell)} in line ${line} was loaded as the number ${Number(cell)} (a TEXT column keeps trailing zeros)`,
+    ];
+  }
+}
