@@ -1,10 +1,11 @@
 /** `npm run sim` runs simulated clusters by seed, or looks for planted bugs. `--help` lists the options. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { plantedBugs } from '../test/sim/planted-bugs.ts';
 import { plantedTable } from '../test/sim/planted-table.ts';
 import { runSeed } from '../test/sim/run-seed.ts';
+import { type ScenarioName, scenarios } from '../test/sim/scenarios.ts';
 import { type Found, seekAll } from '../test/sim/seek.ts';
 import { replaced } from './docs.ts';
 
@@ -16,21 +17,28 @@ const program = new Command('npm run sim --')
       'and looks for each. Exits with 1 when a seed failed or a bug was not found.',
   )
   .option('--seeds <a..b>', 'the seeds to run', rangeOf, [1, 1000])
+  .addOption(
+    new Option('--scenario <name>', 'run the seeds in a directed scenario').choices(
+      Object.keys(scenarios),
+    ),
+  )
   .option('--trace <lines>', 'how many of the last events to show for a failure', count, 0)
   .option('--planted <seeds>', 'look for the planted bugs, each in up to this many seeds', count)
-  .option('--bug <text>', 'look only for the planted bugs with this text in their names', '')
+  .option('--bug <text...>', 'look only for the planted bugs with such a text in their names')
   .option('--parallel <n>', 'how many planted bugs to look for at a time', count, 2)
   .option('--write', `write the table of planted bugs to ${page.file}`)
   .parse();
-const { seeds, trace, planted, bug, parallel, write } = program.opts<{
+const { seeds, scenario, trace, planted, bug, parallel, write } = program.opts<{
   readonly seeds: readonly [number, number];
+  readonly scenario?: ScenarioName;
   readonly trace: number;
   readonly planted?: number;
-  readonly bug: string;
+  readonly bug?: readonly string[];
   readonly parallel: number;
   readonly write?: true;
 }>();
-if (write && bug !== '') program.error('error: --write needs all bugs, so it cannot go with --bug');
+if (write && bug !== undefined)
+  program.error('error: --write needs all bugs, so it cannot go with --bug');
 const failed =
   planted === undefined
     ? await runSeeds(...seeds, trace)
@@ -66,7 +74,7 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
     print(`${done} seeds, ${failed} failed, ${speed}: ${counted}`);
   };
   for (let seed = first; seed <= last; seed++) {
-    const outcome = await runSeed(seed, lines);
+    const outcome = await runSeed(seed, lines, scenario && scenarios[scenario]);
     const { hash, ...counts } = outcome.summary;
     for (const [name, count] of Object.entries(counts)) sum.set(name, (sum.get(name) ?? 0) + count);
     if (outcome.kind === 'failed') {
@@ -74,7 +82,8 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
       for (const line of outcome.lines) print(line);
       const { error } = outcome;
       print(`seed ${seed} failed: ${error instanceof Error ? error.stack : String(error)}`);
-      print(`run it again: SIM_SEED=${seed} npm test -- test/sim/sim.test.ts`);
+      const where = scenario === undefined ? '' : ` --scenario '${scenario}'`;
+      print(`run it again: npm run sim --${where} --seeds ${seed}..${seed} --trace 200`);
     }
     if ((seed - first + 1) % 500 === 0) progress(seed - first + 1);
   }
@@ -85,18 +94,23 @@ async function runSeeds(first: number, last: number, lines: number): Promise<num
 /** @returns how many were not found */
 async function runPlanted(limit: number, parallel: number, write: boolean): Promise<number> {
   const found = new Map<string, Found>();
-  const names = Object.keys(plantedBugs).filter((name) => name.includes(bug));
+  const names = Object.keys(plantedBugs).filter(
+    (name) => bug?.some((text) => name.includes(text)) ?? true,
+  );
+  let totalSeconds = 0;
   await seekAll(
     names,
-    () => limit,
-    (name, { found: result, otherFailures }) => {
+    limit,
+    (name, { found: result, otherFailures, cpuSeconds }) => {
       if (result !== undefined) found.set(name, result);
-      print(`${result === undefined ? `not in ${limit}` : result.seeds}: ${name}`);
+      totalSeconds += cpuSeconds;
+      const how = result ? `seed ${result.seed} violates "${result.invariant}"` : `not in ${limit}`;
+      print(`${name}: ${how} (${cpuSeconds.toFixed(1)} s of CPU)`);
       for (const failure of otherFailures) print(`  does not count: ${failure}`);
     },
     parallel,
   );
-  print(`${found.size} of ${names.length} found`);
+  print(`${found.size} of ${names.length} found in ${totalSeconds.toFixed(0)} s of CPU`);
   if (write) {
     const table = plantedTable(plantedBugs, found, limit);
     const path = join(import.meta.dirname, '..', page.file);

@@ -51,7 +51,7 @@ export class FaultyDisk implements Disk {
   /** The buffers of the running process. */
   #memory: Buffer[] = [];
   /** Called just before a name changes. */
-  onChange: (kind: 'put' | 'remove' | 'rename') => void = () => {};
+  onChange: (change: NameChange) => void = () => {};
   /** `full`: writes fail. `broken`: writes and syncs fail. Undefined: all is well. */
   fault: 'full' | 'broken' | undefined;
   /** Makes every durable write and every sync of a file slower. */
@@ -213,7 +213,7 @@ export class FaultyDisk implements Disk {
   }
 
   #change(change: NameChange): void {
-    this.onChange(change.kind);
+    this.onChange(change);
     this.#changes.push(change);
     apply(this.#live, change);
   }

@@ -39,6 +39,7 @@ export class Nemesis {
   readonly #shipPercent: number;
   /** The longest time between two actions. */
   readonly #pauseMs: number;
+  #hasStarted = false;
   #over = false;
 
   constructor(deps: NemesisDependencies) {
@@ -61,8 +62,9 @@ export class Nemesis {
     return this.#over;
   }
 
-  /** Runs random actions until `heal`. */
+  /** Causes random faults until `heal`. A scenario does not call this, and gets only the faults of its script. */
   start(): void {
+    this.#hasStarted = true;
     const { clock, hosts, random } = this.#deps;
     clock.after(random.int(0, this.#pauseMs), () => {
       if (this.#over) return;
@@ -78,7 +80,7 @@ export class Nemesis {
 
   /** A server has become leader. Most bugs show in the first moments of a leadership. */
   elected(host: Host): void {
-    if (this.#over || !this.#happens(this.#electedPercent)) return;
+    if (!this.#strikes(this.#electedPercent)) return;
     const { clock, random } = this.#deps;
     clock.after(random.int(0, 250) / 10, () => {
       if (this.#over) return;
@@ -93,7 +95,7 @@ export class Nemesis {
 
   /** A server votes. It may crash before or after its vote is durable. */
   voted(host: Host): void {
-    if (this.#over || !this.#happens(this.#votedPercent)) return;
+    if (!this.#strikes(this.#votedPercent)) return;
     const { clock, random } = this.#deps;
     clock.after(random.int(0, 60) / 10, () => {
       if (!this.#over) this.crash(host, this.#happens(50) ? 'kill' : 'power cut');
@@ -103,7 +105,7 @@ export class Nemesis {
   /** A server is about to create, rename or remove a file. Such changes have several steps, and a crash may come in between. */
   changingNames(host: Host, kind: string): void {
     const percent = this.#namesPercent * (kind === 'remove' ? 6 : 1);
-    if (this.#over || percent === 0 || !this.#happens(percent)) return;
+    if (percent === 0 || !this.#strikes(percent)) return;
     const { clock, random } = this.#deps;
     const { run } = host;
     clock.after(random.int(0, 40) / 10, () => {
@@ -113,7 +115,7 @@ export class Nemesis {
 
   /** A server has got a snapshot that it has not restored yet. It may become leader now, or need the next snapshot. */
   installing(host: Host): void {
-    if (this.#over || !this.#happens(70)) return;
+    if (!this.#strikes(70)) return;
     if (this.#happens(50)) {
       this.leaveBehind(host);
       return;
@@ -141,7 +143,7 @@ export class Nemesis {
 
   /** A server is sending or receiving a snapshot. */
   shipping(host: Host): void {
-    if (this.#over || !this.#happens(this.#shipPercent)) return;
+    if (!this.#strikes(this.#shipPercent)) return;
     const { clock, electionTimeoutMs, random } = this.#deps;
     const { run } = host;
     clock.after(random.int(0, electionTimeoutMs * 2) / 4, () => {
@@ -327,6 +329,11 @@ export class Nemesis {
     clock.after(random.int(0, electionTimeoutMs * 5), () => {
       if (!this.#over) this.repairNetwork();
     });
+  }
+
+  /** Decides whether an event in the cluster is followed by a fault. */
+  #strikes(percent: number): boolean {
+    return this.#hasStarted && !this.#over && this.#happens(percent);
   }
 
   #happens(percent: number): boolean {

@@ -68,6 +68,9 @@ export class OnceClients implements Clients {
   /** Reads show mistakes of servers. These clients look for mistakes of the client. */
   probe(_id: ServerId): void {}
 
+  /** The library chooses the server for each write. */
+  writeTo(_id: ServerId): void {}
+
   calm(): void {
     this.#calm = true;
   }
@@ -148,7 +151,7 @@ export class OnceClients implements Clients {
       const own = parseAddress(address);
       return own !== undefined && JSON.stringify(own) === JSON.stringify(endpoint);
     });
-    const brokenPercent = () => (this.#calm ? 0 : BROKEN_PERCENT);
+    const brokenPercent = () => (this.#calm ? 0 : (this.#options.brokenPercent ?? BROKEN_PERCENT));
     // The client uses it only as a stream.
     return new SimulatedSocket(this.#clock, this.#random, host, brokenPercent) as Duplex as Socket;
   }

@@ -64,12 +64,12 @@ export class Operators {
     const count = this.#happens(40) ? random.int(2, 4) : 1;
     for (let at = 0; at < count; at++) {
       clock.after(random.int(0, 10 * at), () => {
-        if (!this.#over) this.#change();
+        if (!this.#over) this.#changeAtRandom();
       });
     }
   }
 
-  #change(): void {
+  #changeAtRandom(): void {
     const { hosts, random } = this.#deps;
     const target = hosts[random.int(0, hosts.length - 1)];
     if (target === undefined) return;
@@ -84,9 +84,16 @@ export class Operators {
       const mayForce = wanted.kind === 'assign' || wanted.kind === 'remove';
       const force = this.#asked++ % 2 === 0 && mayForce;
       const change: Change = force ? { ...wanted, force } : wanted;
-      const what = `${change.kind} ${target.id}${change.kind === 'assign' ? ` ${change.role}` : ''}`;
-      this.#ask(leader, what, consensus.change(change), () => this.#changes++);
+      this.change(leader, change);
     }
+  }
+
+  /** Asks `leader` for a membership change. */
+  change(leader: Host, change: Change): void {
+    const answer = leader.life?.consensus.change(change);
+    if (answer === undefined) return;
+    const what = `${change.kind} ${change.id}${change.kind === 'assign' ? ` ${change.role}` : ''}`;
+    this.#ask(leader, what, answer, () => this.#changes++);
   }
 
   #sensible({ id, address }: Host, role: Role | undefined): Change {

@@ -1,4 +1,6 @@
 import type { Invariant } from './invariants.ts';
+import type { ScenarioName } from './scenarios.ts';
+import type { WorldSettings } from './world-settings.ts';
 
 /** A change of one place in a source file. */
 export interface Patch {
@@ -20,14 +22,12 @@ export interface Plantable {
 export interface PlantedBug extends Plantable {
   /** The bug counts as found only when a seed violates one of these invariants. */
   readonly violates: readonly Invariant[];
-  /** Only seeds that are multiples of this number run the changed code. */
-  readonly step?: number;
-  /** The bug is in the founding of a cluster, which has a simulator of its own: `run-forming.ts`. */
-  readonly forming?: true;
-  /** The bug is in the client library: its seeds run the world `once`. */
-  readonly once?: true;
-  /** The bug is in concurrent transactions: its seeds are those of the world `concurrent` whose rule has this text in its name. */
-  readonly rule?: string;
-  /** How many seeds are enough to find the bug. CI looks for the bugs that have this number. */
-  readonly within?: number;
+  /**
+   * Where to look for the bug: in a directed scenario, in one kind of world with random faults, or in
+   * the simulator of run-forming.ts. The default is `registers`. Name a scenario if random faults need
+   * more than a few seeds.
+   */
+  readonly world?: ScenarioName | WorldSettings['kind'] | 'forming';
+  /** The search usually takes more than ten seeds, so CI leaves it to `.ci/nightly`. */
+  readonly isRare?: true;
 }

@@ -1,18 +1,18 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import t from 'tap';
-import { ciOnly, numberSetting } from '../support/settings.ts';
+import t, { type Test } from 'tap';
+import { ciOnly, nightlyOnly, numberSetting } from '../support/settings.ts';
 import { invariantOf } from './invariants.ts';
 import { planted } from './plant.ts';
+import type { PlantedBug } from './planted-bug.ts';
 import { plantedBugs } from './planted-bugs.ts';
-import { type Search, seekAll } from './seek.ts';
+import { seekAll } from './seek.ts';
 import { Violation } from './violation.ts';
 
-/** How many seeds to run for each bug. 0: look only for the bugs that a few seeds find. */
-const seedsLimit = numberSetting('SIM_PLANTED', { short: 0, full: 0, nightly: 3000 });
-const all = seedsLimit > 0;
+/** A search ends at the first seed that finds its bug, so only a failing search runs this many. */
+const SEEDS_LIMIT = numberSetting('SIM_PLANTED', 100);
 
-t.setTimeout(all ? 4 * 3600 * 1000 : 900_000);
+t.setTimeout(3600 * 1000);
 
 t.test('the source still holds the text that each planted bug replaces', (t) => {
   for (const bug of Object.values(plantedBugs)) planted(bug);
@@ -43,12 +43,18 @@ t.test('a crash of the planted code violates no invariant', (t) => {
   t.end();
 });
 
-t.test('the simulator finds the planted bugs', all ? {} : ciOnly, async (t) => {
-  const seedsFor = (name: string) => (all ? seedsLimit : (plantedBugs[name]?.within ?? 0));
-  const wanted = Object.keys(plantedBugs).filter((name) => seedsFor(name) > 0);
-  const check = (name: string, { found, otherFailures }: Search) => {
+t.test('the simulator finds the planted bugs that a few seeds expose', ciOnly, (t) =>
+  checkSearches(t, (bug) => !bug.isRare),
+);
+
+t.test('the simulator finds the rare planted bugs', nightlyOnly, (t) =>
+  checkSearches(t, (bug) => bug.isRare === true),
+);
+
+async function checkSearches(t: Test, isWanted: (bug: PlantedBug) => boolean): Promise<void> {
+  const names = Object.entries(plantedBugs).flatMap(([name, bug]) => (isWanted(bug) ? name : []));
+  await seekAll(names, SEEDS_LIMIT, (name, { found, otherFailures }) => {
     const how = found ? `seed ${found.seed} violates "${found.invariant}"` : 'not found';
     t.ok(found, `${name} (${how})`, { violates: plantedBugs[name]?.violates, otherFailures });
-  };
-  await seekAll(wanted, seedsFor, check);
-});
+  });
+}

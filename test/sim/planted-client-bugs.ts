@@ -11,8 +11,7 @@ export const clientBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the write is executed twice',
-    once: true,
-    within: 10,
+    world: 'connections of exactly-once clients break often',
     violates: ['writes happen once'],
   },
   'a request counts although its client has given it up': {
@@ -24,7 +23,7 @@ export const clientBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the client has sent the write again, and the late request executes it, too',
-    once: true,
+    world: 'connections of exactly-once clients break often',
     violates: ['writes happen once'],
   },
 };

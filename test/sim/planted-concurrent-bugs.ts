@@ -13,8 +13,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'write skew: two transactions each change what the other has read',
-    rule: 'write skew',
-    within: 240,
+    world: 'concurrent transactions risk write skew',
     violates: ['concurrent transactions keep their rule'],
   },
   'a repeated read may find more rows than before': {
@@ -26,16 +25,14 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'phantoms: a transaction commits although a row has appeared in a range that it has read',
-    rule: 'phantoms',
-    within: 240,
+    world: 'concurrent transactions risk phantoms',
     violates: ['concurrent transactions keep their rule'],
   },
   "pages from SQLite's cache do not count as touched": {
     file: 'src/vfs/files/main-file.ts',
     patches: [{ find: '    if (touched !== undefined) this.#dropsCache = true;\n', replace: '' }],
     why: 'a transaction commits although a page has changed that an earlier one left in the cache',
-    rule: 'lost updates',
-    within: 240,
+    world: 'concurrent transactions risk lost updates',
     violates: ['concurrent transactions keep their rule'],
   },
   'a concurrent transaction runs again without foreign keys': {
@@ -50,8 +47,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a child is committed whose parent another transaction has deleted',
-    rule: '(foreign keys)',
-    within: 240,
+    world: 'concurrent transactions risk orphans',
     violates: ['concurrent transactions keep their rule'],
   },
   'changed pages of indexes are no conflict': {
@@ -68,8 +64,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'two rows get the same value in a unique index, and the index loses an entry',
-    rule: 'unique indexes',
-    within: 240,
+    world: 'concurrent transactions risk duplicate keys',
     violates: ['concurrent transactions keep their rule'],
   },
   'an error of a repeated statement is no conflict': {
@@ -81,8 +76,7 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a transaction commits without a statement that a constraint now refuses',
-    rule: 'lost updates',
-    within: 240,
+    world: 'concurrent transactions risk lost updates',
     violates: ['concurrent transactions keep their rule'],
   },
 };

@@ -10,8 +10,7 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
       { find: 'silent.length > 0 ? mayLeaveOut : reports', replace: 'reports' },
     ],
     why: 'a server that has lost its disk founds a second cluster while the others are down',
-    forming: true,
-    within: 20,
+    world: 'forming',
     violates: ['at most one cluster forms'],
   },
   'members without a leader do not count': {
@@ -23,8 +22,7 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a founder that comes late wants to found another cluster, and the others lack its vote',
-    forming: true,
-    within: 20,
+    world: 'forming',
     violates: ['all servers join one cluster'],
   },
   'a cluster is founded without asking the others whether they agree': {
@@ -33,7 +31,8 @@ export const formingBugs: Readonly<Record<string, PlantedBug>> = {
       { find: 'return (await this.#allAgree(founding)) ? this', replace: 'return true ? this' },
     ],
     why: 'two servers found different clusters, and no majority has the log of one of them',
-    forming: true,
+    world: 'forming',
+    isRare: true,
     violates: ['at most one cluster forms', 'all servers join one cluster'],
   },
 };

@@ -9,14 +9,14 @@ export const livenessBugs: Readonly<Record<string, PlantedBug>> = {
       { find: 'now < snapshotDeadline ? now : heardAt', replace: 'false ? now : heardAt' },
     ],
     why: 'the leader steps down in the middle of every transfer, and nothing is ever written again',
-    within: 100,
+    world: 'a bare majority must serve clients',
     violates: ['a majority serves clients in time'],
   },
   'a leader only counts the answers of C servers': {
     file: 'src/raft/reads.ts',
     patches: [{ find: '  if (voters(core).some(needsEntry)) appendBarrier(core);\n', replace: '' }],
     why: 'after lost messages the leader cannot prove its leadership, and reads hang',
-    within: 100,
+    world: 'a bare majority must serve clients',
     violates: ['a majority serves clients in time'],
   },
 };

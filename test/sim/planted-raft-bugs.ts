@@ -11,7 +11,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the server votes twice in one term',
-    within: 100,
     violates: ['one vote per term', 'one leader per term'],
   },
   'a server votes for every candidate': {
@@ -23,7 +22,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'one term has two leaders',
-    within: 60,
+    world: 'two servers run for election at once',
     violates: ['one leader per term', 'one vote per term', 'votes are durable before they count'],
   },
   'a server sends its vote before the vote is durable': {
@@ -35,7 +34,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a power cut removes a vote that the candidate has counted',
-    within: 20,
     violates: ['votes are durable before they count'],
   },
   'a candidate counts its own vote before the vote is durable': {
@@ -49,7 +47,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the candidate wins, crashes, forgets its vote and votes for another server',
     violates: ['votes are durable before they count'],
-    within: 150,
   },
   'an election compares only the lengths of the logs': {
     file: 'src/raft/election.ts',
@@ -60,6 +57,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a server that lacks committed entries becomes leader',
+    world: 'a deposed leader with the longest log runs for election',
     violates: ['leader completeness'],
   },
   'a follower votes although it has just heard from the leader': {
@@ -71,12 +69,14 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the old leader still has its lease when the new leader is elected',
+    world: 'the last follower of a leader restarts',
     violates: ['no election during a lease'],
   },
   'a server that starts forgets its promise when one other server does not lead': {
     file: 'src/raft/inquiry.ts',
     patches: [{ find: 'possibleLeaders(core).every(', replace: 'possibleLeaders(core).some(' }],
     why: 'the leader relies on the promise for its lease',
+    world: 'the last follower of a leader restarts',
     violates: ['no election during a lease'],
   },
   'a follower confirms entries before they are durable': {
@@ -89,14 +89,12 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the leader counts a copy that a power cut removes',
     violates: ['entries are durable before they are confirmed'],
-    within: 150,
   },
   'a leader counts its own copy before it is durable': {
     file: 'src/raft/replication.ts',
     patches: [{ find: 'own: log.durableIndex,', replace: 'own: log.lastIndex,' }],
     why: 'an entry is committed although too few disks hold it',
     violates: ['a majority holds each committed entry'],
-    within: 150,
   },
   'a leader commits an entry of an older term by counting copies': {
     file: 'src/raft/replication.ts',
@@ -107,7 +105,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a committed entry is overwritten (figure 8 of the Raft paper)',
-    within: 60,
     violates: ['only entries of the current term commit by counting'],
   },
   'standbys count for the majority': {
@@ -119,7 +116,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the next leader may lack a committed entry that only standbys hold',
-    within: 300,
+    world: 'a leader demotes itself during writes',
     violates: ['a majority holds each committed entry'],
   },
   'a follower does not compare the term of the previous entry': {
@@ -131,8 +128,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: "a follower appends entries although its log differs from the leader's",
-    within: 300,
-    violates: ['log matching'],
+    world: 'a deposed leader returns after two elections',
+    violates: ['log matching', 'committed entries never change'],
   },
   'a follower confirms its whole log': {
     file: 'src/raft/following.ts',
@@ -147,7 +144,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       'entries are durable before they are confirmed',
       'a majority holds each committed entry',
     ],
-    within: 150,
   },
   'a follower commits entries that it has not compared with the leader': {
     file: 'src/raft/following.ts',
@@ -158,6 +154,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the follower applies entries that may still be replaced',
+    world: 'a leader loses entries that only one follower has',
     violates: ['committed entries never change'],
   },
   'a repeated message truncates the log': {
@@ -169,15 +166,14 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'an old message removes entries that the follower has confirmed since',
-    within: 10,
     violates: ['committed entries never change'],
   },
   'conflicting entries stay on the disk': {
     file: 'src/raft/following.ts',
     patches: [{ find: '    outbox.truncate(index);\n', replace: '' }],
     why: 'the log on the disk differs from the log in memory',
-    within: 200,
-    violates: ['log matching'],
+    world: 'a deposed leader returns after two elections',
+    violates: ['log matching', 'the members are those of the log'],
   },
   'a leader answers reads without a check that it still leads': {
     file: 'src/raft/reads.ts',
@@ -185,6 +181,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       { find: '    core.now < leader.leaseUntil ||\n', replace: '    core.now > never ||\n' },
     ],
     why: 'a deposed leader answers with old values',
+    world: 'a leader hears late that its handover has succeeded',
     violates: ['reads are not stale', 'linearizability'],
   },
   'an old round of heartbeats confirms a new read': {
@@ -196,12 +193,14 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the followers may have elected another leader since that round',
+    world: 'a leader hears late that its handover has succeeded',
     violates: ['reads are not stale', 'linearizability'],
   },
   "the lease starts when the follower's answer arrives": {
     file: 'src/raft/progress.ts',
     patches: [{ find: 'this.contactAt = startedAt;', replace: 'this.contactAt = this.heardAt;' }],
     why: 'the lease ends too late: it must start when the heartbeat is sent',
+    world: 'the last follower of a leader answers late, and is then cut off',
     violates: ['no election during a lease'],
   },
   'the lease is longer than the promise of the followers': {
@@ -213,6 +212,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'another leader is elected while this one still answers reads',
+    world: 'the last follower of a leader answers late, and is then cut off',
     violates: ['no election during a lease'],
   },
   'a leader keeps its lease while it transfers the leadership': {
@@ -224,8 +224,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the new leader is elected without a timeout, while the old one still answers reads',
-    within: 100,
-    violates: ['no election during a lease'],
+    world: 'a leader hears late that its handover has succeeded',
+    violates: ['no election during a lease', 'reads are not stale'],
   },
   'a snapshot names the wrong term': {
     file: 'src/raft/snapshots.ts',
@@ -238,7 +238,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the log does not match the snapshot that it continues',
     violates: ['snapshots match the log'],
-    within: 150,
   },
   'a snapshot holds the newest configuration, committed or not': {
     file: 'src/raft/snapshots.ts',
@@ -249,6 +248,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a membership change that was never committed survives in the snapshot',
+    world: 'the members change during writes',
     violates: ['snapshots match the log', 'the members are those of the log'],
   },
   'a restarted server applies entries that its snapshot holds': {
@@ -260,8 +260,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the state machine applies these entries twice',
+    world: 'power cuts during snapshots',
     violates: ['entries are applied in order'],
-    within: 150,
   },
   'a membership change does not wait for the previous one': {
     file: 'src/raft/membership.ts',
@@ -269,7 +269,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       { find: "  if (state.change !== undefined) return 'changeInProgress';\n", replace: '' },
     ],
     why: 'two changes at once allow two majorities without a common server',
-    within: 100,
+    world: 'the members change during writes',
     violates: ['one membership change at a time'],
   },
   'a new leader changes the members before its barrier is committed': {
@@ -281,8 +281,8 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'changes of two leaders are in force at the same time',
+    world: 'a leader is asked to change the members as soon as it is elected',
     violates: ['a membership change waits for the barrier'],
-    within: 150,
   },
   'a configuration stays in force after its entry is truncated': {
     file: 'src/raft/log.ts',
@@ -293,6 +293,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a server counts votes of servers that are not members',
+    world: 'a deposed leader returns after two elections',
     violates: ['the members are those of the log'],
   },
   'entries leave the memory before they are applied': {
@@ -304,7 +305,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the state machine cannot get them any more',
-    within: 20,
     violates: [
       'entries are applied in order',
       'only entries of the current term commit by counting',
@@ -319,7 +319,6 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the follower refuses them, and never catches up',
-    within: 60,
     violates: ['log matching', 'the cluster recovers after the last fault'],
   },
   'a leader does not step down when it is removed': {
@@ -331,6 +330,7 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a server that is not a member leads the cluster',
+    world: 'a leader demotes itself during writes',
     violates: ['a removed leader appends nothing', 'the cluster recovers after the last fault'],
   },
   'messages are sent before the write that they depend on': {
@@ -351,6 +351,5 @@ export const raftBugs: Readonly<Record<string, PlantedBug>> = {
       'votes are durable before they count',
       'entries are durable before they are confirmed',
     ],
-    within: 150,
   },
 };

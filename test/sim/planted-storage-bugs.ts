@@ -11,8 +11,8 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'after a power cut a server votes a second time in one term',
+    world: 'a kill during a vote, and then a power cut',
     violates: ['a restart keeps the vote'],
-    within: 150,
   },
   'the directory of a new snapshot is not synced': {
     file: 'src/storage/snapshot/snapshot-files.ts',
@@ -23,12 +23,14 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'the log that the snapshot replaces is deleted, and a power cut then removes the snapshot too',
+    world: 'power cuts during snapshots',
     violates: ['a restart keeps the snapshot', 'a restart keeps the log'],
   },
   'a server does not sync the files that a killed process left': {
     file: 'src/storage/recovery/recover.ts',
     patches: [{ find: 'await makeVisibleDurable(store);', replace: '[] as string[];' }],
     why: 'the server relies on a vote that is not durable, and a power cut removes that vote',
+    world: 'a kill during a vote, and then a power cut',
     violates: ['a restart keeps the vote', 'a restart keeps the log'],
   },
   'writes are acknowledged before they are durable': {
@@ -41,7 +43,6 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a power cut removes entries that were counted as copies',
-    within: 10,
     violates: ['a restart keeps the log'],
   },
   'the log writer forgets the start of a half-filled block': {
@@ -54,17 +55,12 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'the next write destroys the end of the batch before it',
     violates: ['a restart keeps the log'],
-    within: 150,
   },
   'the log is truncated in memory but not on the disk': {
-    file: 'src/storage/raft-store.ts',
-    patches: [
-      {
-        find: '    if (truncateFrom !== undefined) await this.#log().truncate(truncateFrom);\n',
-        replace: '',
-      },
-    ],
+    file: 'src/storage/log/segments.ts',
+    patches: [{ find: '    await this.#removeNewestFirst(dropped);\n', replace: '' }],
     why: 'after a restart the log holds entries of a deposed leader again',
+    world: 'a power cut while a deposed leader truncates its log',
     violates: ['a restart keeps the log', 'log matching'],
   },
   'old segments are removed without a sync in between': {
@@ -77,12 +73,14 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'after a power cut an older segment may exist while a newer one is gone: the log has a gap',
+    world: 'a power cut while old segments are removed',
     violates: ['a restart keeps the log'],
   },
   'a truncation removes the oldest segment first': {
     file: 'src/storage/log/segments.ts',
     patches: [{ find: 'segments.toReversed()', replace: 'segments' }],
     why: 'a crash in the middle leaves a gap in the log',
+    world: 'a power cut while a deposed leader truncates its log',
     violates: ['a restart keeps the log'],
   },
   'the log is removed before the snapshot that replaces it is durable': {
@@ -95,6 +93,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a crash in between leaves neither: the server loses entries that it has confirmed',
+    world: 'a power cut while a snapshot is installed',
     violates: ['a restart keeps the log', 'a restart keeps the snapshot'],
   },
   'new entries are stored before the new term': {
@@ -108,6 +107,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a crash between the two writes leaves entries of a term that the server does not know',
+    world: 'a power cut while a follower learns of a new term',
     violates: ['a restart keeps the vote'],
   },
   'batches of a segment are taken for single entries when they are read again': {
@@ -119,7 +119,7 @@ export const storageBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a follower that is behind gets other entries than the leader has',
-    within: 60,
+    world: 'a follower catches up from the log on disk',
     violates: ['log matching', 'a restart keeps the log'],
   },
 };

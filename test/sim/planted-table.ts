@@ -3,14 +3,16 @@ import type { PlantedBug } from './planted-bug.ts';
 /** The table of planted bugs for test/sim/README.md. @param found the bugs that were found within `limit` seeds */
 export function plantedTable(
   bugs: Readonly<Record<string, PlantedBug>>,
-  found: ReadonlyMap<string, { readonly seeds: number }>,
+  found: ReadonlyMap<string, { readonly seed: number }>,
   limit: number,
 ): string {
-  const rows = Object.entries(bugs).map(([name, { file, why }]) => {
-    const seeds = found.get(name)?.seeds ?? `not in ${limit}`;
-    return `| ${name} | \`${file.replace(/^src\//, '')}\` | ${why} | ${seeds} |`;
+  const rows = Object.entries(bugs).map(([name, { file, why, world = 'registers' }]) => {
+    const seeds = found.get(name)?.seed ?? `not in ${limit}`;
+    return `| ${name} | \`${file.replace(/^src\//, '')}\` | ${why} | ${world} | ${seeds} |`;
   });
-  return ['| bug | planted in | what goes wrong | seeds |', '|---|---|---|---:|', ...rows].join(
-    '\n',
-  );
+  return [
+    '| bug | planted in | what goes wrong | world | seeds |',
+    '|---|---|---|---|---:|',
+    ...rows,
+  ].join('\n');
 }

@@ -6,6 +6,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     file: 'src/cluster/raft-thread/shared-lease.ts',
     patches: [{ find: 'this.#term[0] === term && this', replace: 'term !== undefined && this' }],
     why: 'a main thread that has not heard of the leaders in between answers from before them',
+    world: 'a main thread misses that leadership was lost and regained',
     violates: ['reads are not stale', 'linearizability'],
   },
   'a proposal of an earlier leadership is taken': {
@@ -17,11 +18,8 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'a write that its client was told is lost is committed on top of what others wrote since',
-    violates: [
-      'all servers have the same state',
-      'linearizability',
-      'refused writes leave no trace',
-    ],
+    world: 'a main thread misses that leadership was lost and regained',
+    violates: ['proposals commit in order, and only in their own term'],
   },
   'the machine proposes while leadership is handed over': {
     file: 'src/cluster/consensus/raft-consensus.ts',
@@ -36,6 +34,7 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'what is proposed behind the transfer is lost with the leadership',
+    world: 'a leader hands over during writes',
     violates: ['a leader appends nothing after a handover'],
   },
   'the machine proposes while its leader is removed': {
@@ -47,13 +46,15 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
       },
     ],
     why: 'what is proposed behind the change is lost with the leadership',
+    world: 'a leader demotes itself during writes',
     violates: ['a removed leader appends nothing'],
   },
   'a snapshot is taken while another is restored': {
     file: 'src/raft/driver.ts',
     patches: [{ find: 'if (this.#restoring > 0) {', replace: 'if (this.#restoring < 0) {' }],
     why: 'the snapshot holds half of one state and half of another',
-    violates: ['all servers have the same state'],
+    world: 'a follower gets many entries while it restores a snapshot',
+    violates: ['no snapshot is taken during a restore'],
   },
   'own entries travel twice between the threads': {
     file: 'src/cluster/raft-thread/packed-entries.ts',
@@ -63,6 +64,5 @@ export const threadBugs: Readonly<Record<string, PlantedBug>> = {
     ],
     why: 'a leader applies its own transactions as if they were those of another',
     violates: ['the cluster recovers after the last fault'],
-    within: 150,
   },
 };

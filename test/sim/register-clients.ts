@@ -22,6 +22,8 @@ export interface ClientOptions {
   readonly maxWords: number;
   /** How many requests and answers are lost. */
   readonly lossPercent: number;
+  /** How many requests of the client library lose their connection, if not the usual share. */
+  readonly brokenPercent?: number;
 }
 
 /** The answer of a server. `refused`: nothing was executed. `unknown`: the client cannot tell. */
@@ -92,6 +94,16 @@ export class RegisterClients implements Clients {
     host?.mainClock.arrive(() => {
       const nothing = () => {};
       if (host.life?.service.leadingTerm !== undefined) this.#read(host, nothing, nothing);
+    });
+  }
+
+  /** The write goes to a register that nobody reads: many writes in doubt would make its history too long to check. */
+  writeTo(id: ServerId, bytes: number): void {
+    const host = this.#hostOf(id);
+    host?.mainClock.arrive(() => {
+      const service = host.life?.service;
+      if (service?.leadingTerm === undefined || service.transferring) return;
+      service.write(encodeWrite(this.#options.registers, 0, Math.ceil(bytes / 8)), () => {});
     });
   }
 

@@ -10,13 +10,15 @@ import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';
 import type { Proposer } from '../../src/replica/proposer.ts';
 import { type Chain, emptyChain, extendChain } from './chain.ts';
 import type { Service } from './service.ts';
+import { Violation } from './violation.ts';
 
 /** What becomes of a write: `lost` says that it may or may not be committed one day. */
 export type WriteOutcome = 'committed' | 'lost';
 
 /** A command: `register := value`, and a size for the sake of variety. */
 export function encodeWrite(register: number, value: number, words: number): Buffer {
-  const data = Buffer.alloc(8 + 8 * words);
+  // Padding of zeros would hide a write that a disk has lost.
+  const data = Buffer.alloc(8 + 8 * words, 0xa5);
   data.writeUInt32LE(register, 0);
   data.writeUInt32LE(value, 4);
   return data;
@@ -142,7 +144,9 @@ export class RegisterMachine implements Service {
         `entry ${entry.index} is applied after ${this.#index}`,
       );
       const proposed = ticket === undefined ? undefined : this.#proposed.shift();
-      assert(proposed?.ticket === ticket, 'proposals commit in the order they were made');
+      if (proposed?.ticket !== ticket) {
+        throw new Violation(`entry ${entry.index} commits a proposal that is not the next one`);
+      }
       // Own commands come without their bytes when Raft is on another thread.
       const data = proposed?.command ?? entry.data;
       this.#index = entry.index;
@@ -165,7 +169,7 @@ export class RegisterMachine implements Service {
   }
 
   takeSnapshot(): SnapshotData {
-    assert(this.#held === undefined, 'a snapshot is taken between restores');
+    if (this.restoring) throw new Violation('a server takes a snapshot during a restore');
     const { low, high } = this.#chain;
     const content = Buffer.from(
       JSON.stringify({ index: this.#index, low, high, registers: [...this.#registers] }),

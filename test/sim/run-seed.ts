@@ -1,6 +1,5 @@
 import { loadHashing } from '../../src/base/hashing.ts';
-import { type Summary, World } from './world.ts';
-import type { WorldSettings } from './world-settings.ts';
+import { type Plan, type Summary, World } from './world.ts';
 
 /** The result of a seed. */
 export type Outcome = {
@@ -13,14 +12,18 @@ export type Outcome = {
 /** Every tenth seed runs the real databases and gateway. The others run a small state machine, which is faster. */
 const sqlEvery = 10;
 
-/** Runs the simulated cluster of one seed. @param keep how many lines of the trace to keep. 0 is much faster */
+/**
+ * Runs the simulated cluster of one seed.
+ * @param keep how many lines of the trace to keep. 0 is much faster
+ * @param plan a kind of world that gets random faults, or a scenario
+ */
 export async function runSeed(
   seed: number,
   keep = 0,
-  kind: WorldSettings['kind'] = seed % sqlEvery === 0 ? 'sql' : 'registers',
+  plan: Plan = seed % sqlEvery === 0 ? 'sql' : 'registers',
 ): Promise<Outcome> {
   await loadHashing();
-  const world = new World(seed, kind, keep);
+  const world = new World(seed, plan, keep);
   const failed = (error: unknown) => world.fail(error);
   // An error that nothing catches stops the daemon. Here it fails the seed.
   process.on('unhandledRejection', failed);

@@ -4,9 +4,8 @@ import { plantedBugs } from './planted-bugs.ts';
 
 /** The seed that found a planted bug. */
 export interface Found {
+  /** The search counts up from seed 1. */
   readonly seed: number;
-  /** How many seeds were run, this one included. */
-  readonly seeds: number;
   readonly invariant: Invariant;
 }
 
@@ -15,6 +14,7 @@ export interface Search {
   readonly found: Found | undefined;
   /** Seeds that failed for a reason that the bug does not name, and so do not count. */
   readonly otherFailures: readonly string[];
+  readonly cpuSeconds: number;
 }
 
 /** Runs up to `seeds` seeds until one finds the bug. */
@@ -27,17 +27,17 @@ async function seek(name: string, seeds: number): Promise<Search> {
   return JSON.parse(out);
 }
 
-/** Looks for several bugs, `parallel` at a time, and reports each result. */
+/** Looks for several bugs, `parallel` at a time and each in up to `seeds` seeds, and reports each result. */
 export async function seekAll(
   names: readonly string[],
-  seedsFor: (name: string) => number,
+  seeds: number,
   onResult: (name: string, search: Search) => void,
   parallel = 2,
 ): Promise<void> {
   const left = [...names];
   const search = async () => {
     for (let name = left.shift(); name !== undefined; name = left.shift()) {
-      onResult(name, await seek(name, seedsFor(name)));
+      onResult(name, await seek(name, seeds));
     }
   };
   await Promise.all(Array.from({ length: parallel }, search));

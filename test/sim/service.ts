@@ -29,6 +29,8 @@ export interface Clients {
   start(): void;
   /** Reads once more than they would by themselves, where whoever is asked may be about to be deposed. */
   probe(id: ServerId): void;
+  /** Sends one extra write of about `bytes` to a server, and does not retry it. */
+  writeTo(id: ServerId, bytes: number): void;
   /** Nothing is lost any more, and everybody takes his time. */
   calm(): void;
   /** At the end, when all hosts agree: what clients were told that cannot be. */

@@ -101,6 +101,11 @@ export class SqlClients implements Clients {
     if (host?.life !== undefined && !this.#probing.has(id)) void this.#probe(host);
   }
 
+  writeTo(id: ServerId, bytes: number): void {
+    const host = this.#hosts.find((one) => one.id === id);
+    if (host?.life !== undefined) void this.#addLine(host, bytes);
+  }
+
   calm(): void {
     this.#calm = true;
   }
@@ -164,6 +169,22 @@ export class SqlClients implements Clients {
     } finally {
       this.#probing.delete(host.id);
     }
+  }
+
+  /** Adds a line to the journal, on a connection of its own. */
+  async #addLine(host: Host<SqlService>, bytes: number): Promise<void> {
+    const line = ++this.#lines;
+    const connection = this.#dial(host);
+    // The padding is a blob in the same column, which `#readJournal` skips.
+    const insert = 'INSERT INTO journal VALUES (?), (zeroblob(?))';
+    try {
+      await this.#call(connection, request.open('main.db'));
+      await this.#call(connection, request.execSql(insert, [line, bytes]));
+      this.#acknowledgedLines.add(line);
+    } catch (error) {
+      if (!(error instanceof NoAnswer || error instanceof Refused)) throw error;
+    }
+    connection.hangUp();
   }
 
   #think(): Promise<void> {
@@ -272,7 +293,8 @@ export class SqlClients implements Clients {
 
   async #readJournal(connection: GatewayConnection): Promise<void> {
     const expected = [...this.#acknowledgedLines];
-    const lines = await this.#column(connection, request.querySql('SELECT number FROM journal'));
+    const sql = "SELECT number FROM journal WHERE typeof(number) != 'blob'";
+    const lines = await this.#column(connection, request.querySql(sql));
     const found = new Set(lines);
     if (found.size < lines.length) throw new Violation(`a line is in the journal twice: ${lines}`);
     const missing = expected.find((line) => !found.has(line));

@@ -21,6 +21,14 @@ import { mix } from './chain.ts';
 import type { HostClock } from './host-clock.ts';
 import type { Service } from './service.ts';
 
+/** Settings of a server that the seed decides, unless a scenario fixes them. */
+export interface SqlTraits {
+  /** A statement moves to an SQL thread after this many steps of SQLite, or never if it is 0. */
+  readonly stepsHere?: number;
+  /** Whether an entry holds only one page, so that nearly all transactions have several parts. */
+  readonly hasParts?: boolean;
+}
+
 /** The real thing in one process: page store, SQL state machine, engine, gateway. Sessions are served by `gateway`. */
 export class SqlService implements Service {
   readonly chain = undefined;
@@ -45,6 +53,7 @@ export class SqlService implements Service {
     random: Random,
     stopped: (reason: string) => void,
     askLeader: () => Promise<EntryName>,
+    traits: SqlTraits = {},
   ) {
     this.#askLeader = askLeader;
     this.#id = id;
@@ -52,11 +61,10 @@ export class SqlService implements Service {
     this.#random = random;
     this.#stopped = stopped;
     const maxSpeculativeTransactions = random.int(1, 20);
-    // No draw of its own: the seeds of bugs that are found already stay the same.
     const moves = maxSpeculativeTransactions % 3 === 0;
-    this.#stepsHere = moves ? maxSpeculativeTransactions : 0;
-    // With one page for each entry nearly all transactions have parts.
-    this.#store = new PageStore(maxSpeculativeTransactions % 2 === 0 ? { entryPages: 1 } : {});
+    this.#stepsHere = traits.stepsHere ?? (moves ? maxSpeculativeTransactions : 0);
+    const hasParts = traits.hasParts ?? maxSpeculativeTransactions % 2 === 0;
+    this.#store = new PageStore(hasParts ? { entryPages: 1 } : {});
     this.#store.takesParts = true;
     this.#machine = new SqlStateMachine({
       clock,

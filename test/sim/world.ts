@@ -2,7 +2,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { describeEntry } from '../../src/raft/describe.ts';
 import type { Applied, Persist } from '../../src/raft/events.ts';
 import type { ServerId, SnapshotMeta } from '../../src/raft/types.ts';
-import { ruleOfSeed } from '../serializability/rules.ts';
+import { ruleOfSeed, rules } from '../serializability/rules.ts';
 import { emptyChain, sameChain } from './chain.ts';
 import { Checkers } from './checkers.ts';
 import { describePersist } from './describe-persist.ts';
@@ -18,11 +18,13 @@ import { Operators } from './operators.ts';
 import { Outage } from './outage.ts';
 import { RegisterClients } from './register-clients.ts';
 import { RegisterMachine } from './register-machine.ts';
+import { type Scenario, scenarioSettings } from './scenario.ts';
 import type { Clients, Service } from './service.ts';
 import { simulateGlobals } from './simulated-globals.ts';
 import { SocketNetwork } from './socket-network.ts';
 import { SqlClients } from './sql-clients.ts';
 import { SqlService } from './sql-service.ts';
+import { isClosedSegment, Stage } from './stage.ts';
 import type { Surroundings } from './surroundings.ts';
 import { Trace } from './trace.ts';
 import { takeTurns } from './turns.ts';
@@ -47,6 +49,9 @@ const writesAfterHealing = 3;
 const temporaryLimit = 5;
 /** The databases of the servers are compared after every fourth entry: comparing takes time. */
 const imageEvery = 4;
+
+/** Either a kind of world, which gets random faults, or a scenario with a script. */
+export type Plan = WorldSettings['kind'] | Scenario;
 
 /** Counts of what happened in a run. */
 export interface Summary {
@@ -81,6 +86,8 @@ export class World implements Surroundings {
   readonly #clients: Clients;
   readonly #operators: Operators;
   readonly #nemesis: Nemesis;
+  readonly #scenario: Scenario | undefined;
+  #stage: Stage | undefined;
   #outage: Outage | undefined;
   #calm = false;
   #restored = 0;
@@ -88,17 +95,29 @@ export class World implements Surroundings {
   #failure: { readonly error: unknown } | undefined;
 
   /** @param keep how many lines of the trace to keep */
-  constructor(seed: number, kind: WorldSettings['kind'], keep: number) {
+  constructor(seed: number, plan: Plan, keep: number) {
     this.#random = seededRandom(seed);
     this.trace = new Trace(keep);
-    this.#followerReads = seed % followerReadsEvery === 0 ? seededRandom(-seed) : undefined;
-    this.#settings = withWitness(drawSettings(this.#random, kind), seed);
+    if (typeof plan === 'string') {
+      this.#settings = withWitness(drawSettings(this.#random, plan), seed);
+    } else {
+      this.#scenario = plan;
+      this.#settings = scenarioSettings(this.#random, plan);
+    }
+    const hasFollowerReads =
+      typeof plan === 'string' ? seed % followerReadsEvery === 0 : plan.hasFollowerReads;
+    this.#followerReads = hasFollowerReads ? seededRandom(-seed) : undefined;
+    const { kind } = this.#settings;
     const clock = this.#clock;
     this.#network = this.#createNetwork();
     const { hosts, clients } = kind === 'registers' ? this.#registers() : this.#sql(kind, seed);
     this.#hosts = hosts;
     for (const host of hosts) {
-      host.disk.onChange = (kind) => this.#nemesis.changingNames(host, kind);
+      host.disk.onChange = (change) => {
+        this.#nemesis.changingNames(host, change.kind);
+        const isSegment = change.kind === 'remove' && isClosedSegment(change.path);
+        if (isSegment) this.#stage?.notify(host, 'removes a segment');
+      };
     }
     this.#clients = clients;
     const log = (line: () => string) => this.trace.add(clock.now(), '-', line);
@@ -120,7 +139,7 @@ export class World implements Surroundings {
     const { faultyMs } = this.#settings;
     for (const host of this.#hosts) host.start();
     this.#clients.start();
-    this.#nemesis.start();
+    this.#startFaults();
     await this.#runUntil(faultyMs, () => false);
     this.#nemesis.heal();
     this.#clients.calm();
@@ -137,8 +156,23 @@ export class World implements Surroundings {
     }
     const wrong = this.#clients.check() ?? this.#leftFiles();
     if (wrong !== undefined) throw new Violation(wrong);
-    await this.#checkLiveness();
+    if (this.#scenario === undefined || this.#scenario.endsWithOutage) await this.#checkLiveness();
     return this.summary;
+  }
+
+  #startFaults(): void {
+    if (this.#scenario === undefined) this.#nemesis.start();
+    if (this.#scenario?.play === undefined) return;
+    this.#stage = new Stage({
+      clock: this.#clock,
+      random: this.#fork(),
+      network: this.#network,
+      hosts: this.#hosts,
+      clients: this.#clients,
+      nemesis: this.#nemesis,
+      log: (line) => this.trace.add(this.#clock.now(), '-', line),
+    });
+    this.#stage.repeat(this.#scenario.play).catch((error: unknown) => this.fail(error));
   }
 
   /** Takes a minority away for good, and checks that the rest serves clients in time. */
@@ -216,7 +250,9 @@ export class World implements Surroundings {
 
   started(id: ServerId): void {
     this.log(id, () => 'has read its disk');
-    if (this.#calm) this.#host(id)?.life?.calm();
+    const host = this.#host(id);
+    if (host !== undefined) this.#stage?.notify(host, 'has started');
+    if (this.#calm) host?.life?.calm();
   }
 
   persisting(id: ServerId, write: Persist): void {
@@ -224,7 +260,10 @@ export class World implements Surroundings {
     const host = this.#host(id);
     if (host === undefined) return;
     if (write.vote?.votedFor !== undefined) this.#nemesis.voted(host);
-    if (write.snapshot !== undefined) this.#nemesis.installing(host);
+    if (write.vote !== undefined) this.#stage?.notify(host, 'stores a vote');
+    if (write.snapshot === undefined) return;
+    this.#nemesis.installing(host);
+    this.#stage?.notify(host, 'installs a snapshot');
   }
 
   proposing(id: ServerId): void {
@@ -361,7 +400,7 @@ export class World implements Surroundings {
       const stopped = (reason: string) => this.fail(new Violation(`${one.id} stops: ${reason}`));
       return this.#createHost(
         one,
-        (clock) => new SqlService(one.id, clock, random, stopped, askLeader),
+        (clock) => new SqlService(one.id, clock, random, stopped, askLeader, this.#scenario?.sql),
       );
     });
     const { clients } = this.#settings;
@@ -369,11 +408,17 @@ export class World implements Surroundings {
       this.#restoreGlobals = simulateGlobals(this.#clock, this.#fork());
       return { hosts, clients: new OnceClients(this.#clock, this.#fork(), clients, hosts) };
     }
-    const options = { ...clients, rule: kind === 'concurrent' ? ruleOfSeed(seed) : undefined };
+    const options = { ...clients, rule: kind === 'concurrent' ? this.#rule(seed) : undefined };
     return {
       hosts,
       clients: new SqlClients(this.#clock, this.#fork(), options, hosts, followerReads),
     };
+  }
+
+  #rule(seed: number): string | undefined {
+    const text = this.#scenario?.rule;
+    if (text === undefined) return ruleOfSeed(seed);
+    return Object.keys(rules).find((name) => name.includes(text));
   }
 
   #createHost<S extends Service>(
