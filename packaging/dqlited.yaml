@@ -15,6 +15,7 @@
 # listen: 0.0.0.0:9001
 
 # The longest usual time for a message between two servers, in milliseconds. It must be the same on all servers.
+# Without it, failover is quicker and the timeouts adapt to the network.
 # network-latency: 200
 
 # Memory for the whole server. Near this limit requests wait, and then fail. Without it the server sizes itself for the

@@ -1,18 +1,10 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { startServer } from '../../test/support/server-process.ts';
 import { nameOf } from '../cells.ts';
 import type { Contestant, RunningCluster } from '../contestant.ts';
-import {
-  dqliteLoad,
-  environmentFor,
-  type LoadReport,
-  prepareTables,
-  runLoad,
-  type Target,
-} from '../load.ts';
+import { untilWrite } from '../first-write.ts';
+import { dqliteLoad, type LoadReport, prepareTables, runLoad } from '../load.ts';
 import type { Surroundings } from '../surroundings.ts';
 import { type Load, loads } from './questions.ts';
 
@@ -21,7 +13,7 @@ export interface Entrant extends Contestant {
   readonly workloads: readonly Load['workload'][];
   /** The server is dqlited. */
   readonly isOurs?: boolean;
-  /** Memory, failover, restart and import are not measured. */
+  /** Memory, restart and import are not measured. */
   readonly hasOnlyLoads?: boolean;
 }
 
@@ -55,9 +47,7 @@ export async function askAll(entrant: Entrant, measuring: Measuring): Promise<vo
     await askLoads(entrant, cluster, measuring);
     const { importFile, load = dqliteLoad } = entrant;
     const { file, onAnswer } = measuring;
-    if (asks('failover')) onAnswer('failover', await failover(load, cluster));
-    // The dead leader is back after the restart.
-    if (asks('restart') || asks('import')) onAnswer('restart', await restart(load, cluster));
+    if (asks('restart')) onAnswer('restart', await restart(load, cluster));
     if (asks('import') && importFile !== undefined) {
       const ms = await timeOf(() => importFile(cluster, file));
       onAnswer('import', statSync(file).size / 1000 / ms);
@@ -101,14 +91,6 @@ async function askLoads(
   }
 }
 
-async function failover(load: string, cluster: RunningCluster): Promise<number> {
-  const leader = await cluster.leader();
-  const addresses = cluster.addresses.filter((address) => address !== leader);
-  const dead = cluster.servers[cluster.addresses.indexOf(leader)];
-  const { certificates } = cluster;
-  return untilWrite(load, { addresses, certificates }, async () => dead?.kill());
-}
-
 async function restart(load: string, cluster: RunningCluster): Promise<number> {
   await Promise.all(cluster.servers.map((server) => server.kill()));
   return untilWrite(load, cluster, async () => {
@@ -128,27 +110,4 @@ async function timeOf(attempt: () => Promise<unknown>): Promise<number> {
       if (left === 0) throw error;
     }
   }
-}
-
-/** The milliseconds from the begin of an event to the first write that a client can make after it. */
-async function untilWrite(
-  load: string,
-  target: Target,
-  event: () => Promise<void>,
-): Promise<number> {
-  const client = spawn(load, ['first', target.addresses.join()], {
-    env: environmentFor(target),
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
-  const exited = once(client, 'exit');
-  await once(client.stdout, 'data');
-  const begin = performance.now();
-  const happened = event();
-  // Without servers the client would try for ever.
-  happened.catch(() => client.kill());
-  client.stdin.end('\n');
-  await exited;
-  const took = performance.now() - begin;
-  await happened;
-  return took;
 }

@@ -78,7 +78,7 @@ ${table([['', ...others], ...ratios.filter(hasFigures)]).trimEnd()}`;
 }
 
 /** The questions that the README repeats. */
-const headlines = ['insert@64', 'read@64', 'transfer@64', 'failover', 'memory'];
+const headlines = ['insert@64', 'read@64', 'transfer@64', 'memory'];
 
 /** The table of the README: some rows of the overview in docs/benchmarks.md, without the other ways into our server. */
 export function headlineOf(page: string): string {

@@ -53,12 +53,6 @@ export const questions: readonly Question[] = [
     isMoreBetter: false,
   },
   {
-    name: 'failover',
-    title: 'leader killed, until the next write',
-    unit: 'ms',
-    isMoreBetter: false,
-  },
-  {
     name: 'restart',
     title: 'all restarted, until the next write',
     unit: 'ms',

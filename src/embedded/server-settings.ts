@@ -175,7 +175,7 @@ export interface ServerSettings {
   readonly witness?: boolean;
   /**
    * Longest time that a message between servers usually takes, in milliseconds.
-   * The election timeout is 15 times as long, the pause between heartbeats 1.5 times, and the election after the death of a leader about 5 times. Give all servers the same value.
+   * Without it, [failover](operations.md#when-the-leader-changes) is quicker and adapts to the network, and only the longest timeouts follow the default. With it, the election timeout is 15 times as long, the heartbeat interval 1.5 times, and the election after the death of a leader starts after about 5 times. Give all servers the same value.
    * Default: `200`
    */
   readonly networkLatency?: number | string;

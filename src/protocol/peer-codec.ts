@@ -77,6 +77,8 @@ const roundMagic = 0x6471;
 const shortLeaseMark = 2 ** 47;
 /** In an answer the same bit means `hasReaders`. Followers of older versions repeat the leader's bit, and get each entry at once. */
 const hasReadersMark = shortLeaseMark;
+/** The three bits below `shortLeaseMark` hold the `timeoutStep`. Releases before 0.3.0 repeat them as part of the round. */
+const timeoutStepUnit = 2 ** 44;
 const maxRound = 2 ** 48 - 1;
 /** A follower whose disk is full adds this to the round in its answer. The upper 16 bits are then `roundMagic` + 1. */
 const lacksSpaceMark = 2 ** 48;
@@ -256,7 +258,7 @@ export function messageOf(header: PeerHeader, payload: Buffer): WirePeerMessage 
         term: header.term as Term,
         rejected: header.rejected as Index,
         lastIndex: header.lastIndex as Index,
-        round: (header.features ?? 0) % hasReadersMark,
+        round: (header.features ?? 0) % timeoutStepUnit,
         lacksSpace: (header.features ?? 0) >= lacksSpaceMark,
         hasReaders: (header.features ?? 0) % lacksSpaceMark >= hasReadersMark,
       };
@@ -314,8 +316,9 @@ function appendEntriesOf(header: HeaderOf<'appendEntries'>, payload: Buffer): Ap
     prevTerm: header.prevTerm as Term,
     leaderCommit: header.leaderCommit as Index,
     entries,
-    round: tail % shortLeaseMark,
+    round: tail % timeoutStepUnit,
     hasShortLease: tail >= shortLeaseMark,
+    timeoutStep: Math.floor((tail % shortLeaseMark) / timeoutStepUnit),
   };
 }
 
@@ -371,7 +374,7 @@ function appendEntriesHeaderOf(message: AppendEntries): HeaderOf<'appendEntries'
     prevTerm,
     leaderCommit,
     entries,
-    tail: hasShortLease ? round + shortLeaseMark : round,
+    tail: round + message.timeoutStep * timeoutStepUnit + (hasShortLease ? shortLeaseMark : 0),
   };
 }
 

@@ -57,7 +57,15 @@ export interface AppendEntries {
    * long as an election timeout.
    */
   readonly hasShortLease: boolean;
+  /**
+   * Above 0, the leader's lease is the even shorter one of `QuickTiming`, and it proposes an election
+   * timeout that suits the round trips to this follower: 1 is the shortest, `maxTimeoutStep` the longest.
+   */
+  readonly timeoutStep: number;
 }
+
+/** `AppendEntries.timeoutStep` has three bits. */
+export const maxTimeoutStep = 7;
 
 /** The answer to AppendEntries and InstallSnapshot. */
 export interface AppendEntriesResult {

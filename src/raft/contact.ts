@@ -1,8 +1,8 @@
 import { after, type Contact, type Core, never } from './core.ts';
-import type { Term } from './types.ts';
+import type { ServerId, Term } from './types.ts';
 
 export function noContact(): Contact {
-  return { term: 0 as Term, heardAt: never, resumedAt: never };
+  return { term: 0 as Term, leader: undefined, heardAt: never, resumedAt: never };
 }
 
 /**
@@ -14,13 +14,16 @@ export function longestGapMs(core: Core): number {
 }
 
 /** Must be called for each message of the leader of `term`. */
-export function noteContact(core: Core, term: Term): void {
+export function noteContact(core: Core, leader: ServerId, term: Term): void {
   const { contact, now } = core;
   if (contact.term !== term) {
-    core.contact = { term, heardAt: now, resumedAt: never };
+    core.contact = { term, leader, heardAt: now, resumedAt: never };
+    core.timing.announce(0);
+    if (core.silentLeader === leader) core.silentLeader = undefined;
     return;
   }
   if (now > after(contact.heardAt, longestGapMs(core))) contact.resumedAt = now;
+  core.timing.noteStall(now - contact.heardAt, now);
   contact.heardAt = now;
 }
 

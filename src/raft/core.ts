@@ -6,6 +6,7 @@ import type { Outbox } from './outbox.ts';
 import type { Progress } from './progress.ts';
 import type { Rounds } from './rounds.ts';
 import type { SnapshotGate } from './state-format.ts';
+import type { Timing } from './timing.ts';
 import type { Entry, EntryName, Index, Instant, Server, ServerId, Term, Vote } from './types.ts';
 
 /** The whole state of one Raft server. The other files of this folder have functions that change it. */
@@ -22,6 +23,9 @@ export interface Core {
   /** Whether this server has let another candidate go first since it last heard a leader (`giveWay` in election.ts). */
   gaveWay: boolean;
   contact: Contact;
+  readonly timing: Timing;
+  /** The leader that had fallen silent when the current term began. One that handed over had not. */
+  silentLeader: ServerId | undefined;
   /** The newest leader that this server has been, or has followed. */
   lastLeader: { readonly id: ServerId; readonly term: Term } | undefined;
   contradiction: Contradiction | undefined;
@@ -69,6 +73,7 @@ export interface Core {
 export interface Contact {
   /** The term of the newest leader; 0 before this server has heard any leader. */
   readonly term: Term;
+  readonly leader: ServerId | undefined;
   heardAt: Instant;
   /** When the leader was heard again after the last long gap; -Infinity if there was no long gap. */
   resumedAt: Instant;
@@ -102,8 +107,10 @@ interface Follower {
   promiseMs: number;
   /** The lease of the leader relies on a promise of this length. */
   leasePromiseMs: number;
-  /** How long this server waits for the leader before it starts an election. Chosen at random at each change of state. */
-  electionMs: number;
+  /** A number in [0, 1) that spreads the followers' election timeouts. It is drawn at each change of state. */
+  jitter: number;
+  /** The election was postponed because this process did not run, and the leader has not been heard since. */
+  postponed: boolean;
   /** When this server starts an election, if it does not hear the leader before. */
   electionAt: Instant;
 }
@@ -292,7 +299,7 @@ export function formerServers({ log }: Core): readonly Server[] {
  * randomly").
  */
 export function drawElectionMs(core: Core): number {
-  return core.options.electionTimeoutMs * (1 + chance(core));
+  return core.timing.electionTimeoutMs(core.now) * (1 + chance(core));
 }
 
 /** A random number in [0, 1). */
@@ -303,6 +310,10 @@ export function chance(core: Core): number {
 
 /** Sets term and vote, and has them written to the disk. */
 export function setVote(core: Core, vote: Vote): void {
+  if (vote.term > core.vote.term && core.contact.term === core.vote.term) {
+    const silentFrom = after(core.contact.heardAt, core.timing.connectedPromiseMs / 2);
+    core.silentLeader = core.now >= silentFrom ? core.contact.leader : undefined;
+  }
   core.vote = vote;
   core.outbox.vote(vote);
 }
@@ -324,7 +335,8 @@ export function becomeFollower(core: Core, term: Term, leader: Sender | undefine
     heardAt,
     promiseMs: before?.promiseMs ?? core.options.electionTimeoutMs,
     leasePromiseMs: before?.leasePromiseMs ?? core.options.electionTimeoutMs,
-    electionMs: 0,
+    jitter: 0,
+    postponed: false,
     electionAt: core.now,
   };
   restartTimer(core);
@@ -333,8 +345,8 @@ export function becomeFollower(core: Core, term: Term, leader: Sender | undefine
 /** Starts the time after which a follower starts an election, with a new random duration. */
 export function restartTimer(core: Core): void {
   if (core.state.kind !== 'follower') return;
-  core.state.electionMs = drawElectionMs(core);
-  core.state.electionAt = after(core.now, core.state.electionMs);
+  core.state.jitter = chance(core);
+  core.state.electionAt = after(core.now, core.timing.silenceMs(core.state.jitter, core.now));
 }
 
 /** Ends the reads, the change and the transfer of a leader that steps down. */

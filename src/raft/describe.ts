@@ -102,6 +102,8 @@ export function describeEvent(event: Event): string {
       return `snapshot ${event.whole ? 'shipped' : 'not shipped'} to ${event.to}`;
     case 'snapshotArriving':
       return `snapshot arriving from ${event.from.id} term=${event.term}`;
+    case 'messageArriving':
+      return `message arriving from ${event.peer}`;
     case 'snapshotKeepalive':
       return `snapshot keepalive from ${event.peer} term=${event.term}`;
     case 'entriesRead':
@@ -170,6 +172,7 @@ const hiddenEvents: readonly Event['type'][] = [
   'tick',
   'receive',
   'persisted',
+  'messageArriving',
   'snapshotArriving',
   'snapshotKeepalive',
 ];

@@ -143,6 +143,10 @@ export class Driver implements TransportEvents {
     this.#handle({ type: 'unreachable', peer });
   }
 
+  messageArriving(peer: ServerId): void {
+    this.#handle({ type: 'messageArriving', peer });
+  }
+
   snapshotArriving(from: Sender, term: Term): void {
     this.#handle({ type: 'snapshotArriving', from, term });
   }

@@ -27,11 +27,25 @@ export function tickElection(core: Core): void {
   if (state.kind === 'leader') return;
   tickInquiry(core);
   if (core.now >= state.electionAt) {
+    if (postponeAfterStall(core)) return;
     if (mayCampaign(core)) startPreVote(core);
     else becomeFollower(core, currentTerm(core), undefined);
   } else if (state.kind !== 'follower' && core.now >= state.askAgainAt) {
     ask(core, state);
   }
+}
+
+/**
+ * A timer that fires late means that this process did not run, so the leader's messages may be
+ * waiting in the socket, or the leader may have been paused together with this server. The election
+ * is postponed only once, so that a server whose timers are always late still starts one.
+ */
+function postponeAfterStall({ now, state, timing }: Core): boolean {
+  if (state.kind !== 'follower' || state.suspected || state.postponed) return false;
+  if (!timing.isQuick || now < after(state.electionAt, timing.heartbeatMs / 2)) return false;
+  state.postponed = true;
+  state.electionAt = after(now, 2 * timing.heartbeatMs);
+  return true;
 }
 
 /**
@@ -42,14 +56,17 @@ export function tickElection(core: Core): void {
  * before that.
  */
 export function suspectLeader(core: Core, peer: ServerId): void {
-  const { options, state } = core;
+  const { options, state, timing } = core;
   if (state.kind !== 'follower' || state.leader?.id !== peer || state.suspected) return;
   state.suspected = true;
   state.promiseMs = state.leasePromiseMs;
   if (!mayCampaign(core)) return;
   const before = voters(core).filter(({ id }) => id < options.id && id !== peer);
-  const spreadMs = (before.length + chance(core) / 2) * options.heartbeatMs;
-  state.electionAt = after(state.heardAt, state.promiseMs + spreadMs);
+  const spreadMs = (before.length + chance(core) / 2) * timing.heartbeatMs;
+  state.electionAt = after(
+    state.heardAt,
+    state.promiseMs + timing.reconnectMs(core.now) + spreadMs,
+  );
 }
 
 /**
@@ -80,7 +97,7 @@ function startPreVote(core: Core): void {
  * heard the leader up to one heartbeat later than this server, so the first requests follow each other quickly.
  */
 function askAgainMs(core: Core, { asked, kind }: Candidate): number {
-  const { heartbeatMs } = core.options;
+  const { heartbeatMs } = core.timing;
   return kind === 'preCandidate' && asked <= 4 ? heartbeatMs / 4 : heartbeatMs;
 }
 
@@ -183,7 +200,7 @@ function giveWay(core: Core, other: RequestVote): void {
   const level = other.lastIndex === log.lastIndex && other.lastTerm === log.lastTerm;
   if (level && other.candidate > options.id) return;
   core.gaveWay = true;
-  const delayMs = (2 + chance(core)) * options.heartbeatMs;
+  const delayMs = (2 + chance(core)) * core.timing.heartbeatMs;
   core.state = {
     kind: 'follower',
     leader: undefined,
@@ -191,8 +208,8 @@ function giveWay(core: Core, other: RequestVote): void {
     heardAt: never,
     promiseMs: options.electionTimeoutMs,
     leasePromiseMs: options.electionTimeoutMs,
-    // Not the short time: when a leader is heard, this server promises it the whole election timeout.
-    electionMs: drawElectionMs(core),
+    jitter: chance(core),
+    postponed: false,
     electionAt: after(core.now, delayMs),
   };
 }
@@ -202,10 +219,13 @@ function giveWay(core: Core, other: RequestVote): void {
  * wait until it is next (`suspectLeader`). Under load a late follower always lacks entries (batching.ts).
  */
 function goFirst(core: Core): void {
-  const { options, state } = core;
-  if (state.kind !== 'follower' || !state.suspected || followsLeader(core)) return;
+  const { state, timing } = core;
+  if (state.kind !== 'follower' || followsLeader(core)) return;
+  // This server's timeout may have grown much longer than that of the server that asks.
+  const isSilent = timing.isQuick && state.leader !== undefined;
+  if (!state.suspected && !isSilent) return;
   // Several servers may have got the request.
-  const soon = after(core.now, (chance(core) * options.heartbeatMs) / 8);
+  const soon = after(core.now, (chance(core) * timing.heartbeatMs) / 8);
   if (soon < state.electionAt) state.electionAt = soon;
 }
 

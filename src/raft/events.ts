@@ -102,6 +102,8 @@ export type Event =
    * snapshot is sent.
    */
   | { readonly type: 'snapshotArriving'; readonly from: Sender; readonly term: Term }
+  /** Some bytes of a message have arrived from `peer`, but not all of them. */
+  | { readonly type: 'messageArriving'; readonly peer: ServerId }
   /**
    * A follower reports that it is still receiving or storing the snapshot that this server sent in
    * `term`. It cannot answer heartbeats meanwhile, because they are queued behind the snapshot.
@@ -241,5 +243,7 @@ export interface Transition {
   readonly isWitness?: true;
   /** This server takes no more part in the cluster. */
   readonly contradiction?: Contradiction;
+  /** The earlier leader that was replaced because it fell silent. Nobody should wait for its answers. */
+  readonly silentLeader?: ServerId | undefined;
   readonly configuration: Configuration;
 }

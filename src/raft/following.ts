@@ -5,7 +5,7 @@ import { contradictionIn, isSecondLeader, withdraw } from './contradiction.ts';
 import { after, becomeFollower, type Core, currentTerm } from './core.ts';
 import type { Sender, Ticket } from './events.ts';
 import type { AppendEntries, InstallSnapshot } from './messages.ts';
-import type { Entry, EntryName, Index, Term } from './types.ts';
+import type { Entry, EntryName, Index, ServerId, Term } from './types.ts';
 
 /**
  * Handles entries or a heartbeat of the leader (Raft paper, section 5.3). The answer is sent when the entries are on
@@ -19,8 +19,7 @@ export function onAppendEntries(core: Core, from: Sender, message: AppendEntries
     return;
   }
   if (!mayFollow(core, from, message)) return;
-  const { electionTimeoutMs, promiseMs } = core.options;
-  follow(core, from, message.term, message.hasShortLease ? promiseMs : electionTimeoutMs);
+  follow(core, from, message.term, message);
   core.leaderCommit = message.leaderCommit;
   const { log } = core;
   const { prevIndex, prevTerm, round } = message;
@@ -109,30 +108,45 @@ function isConfiguration(entry: Entry): boolean {
 }
 
 /**
- * Accepts `leader` as the leader of `term`, and starts the election timeout again. The lease of the leader relies on a promise of
- * `leasePromiseMs`.
+ * Accepts `leader` as the leader of `term`, and restarts the election timer. Only AppendEntries
+ * say how long the leader's lease is.
  */
 function follow(
   core: Core,
   leader: Sender,
   term: Term,
-  leasePromiseMs = core.options.electionTimeoutMs,
+  lease?: Pick<AppendEntries, 'hasShortLease' | 'timeoutStep'>,
 ): void {
+  const { options, timing } = core;
   core.gaveWay = false;
   core.inquiry = undefined;
-  noteContact(core, term);
   if (term > currentTerm(core) || core.state.kind !== 'follower') {
     becomeFollower(core, term, leader);
   }
+  noteContact(core, leader.id, term);
+  if (lease !== undefined) timing.announce(lease.timeoutStep);
   const { state } = core;
   if (state.kind !== 'follower') return;
   const known = state.leader;
   if (known?.id !== leader.id || known.address !== leader.address) state.leader = leader;
   state.suspected = false;
   state.heardAt = core.now;
-  state.promiseMs = core.options.electionTimeoutMs;
-  state.leasePromiseMs = leasePromiseMs;
-  state.electionAt = after(core.now, state.electionMs);
+  state.postponed = false;
+  state.promiseMs = timing.connectedPromiseMs;
+  const usualMs = lease?.hasShortLease ? options.promiseMs : options.electionTimeoutMs;
+  state.leasePromiseMs = timing.leasePromiseMs(usualMs);
+  state.electionAt = after(core.now, timing.silenceMs(state.jitter, core.now));
+}
+
+/**
+ * Handles a part of a message from `peer`. On a slow link one message can take longer than the
+ * quick election timeout, so the time that it has taken so far counts as a stall of a live leader.
+ */
+export function onMessageArriving({ now, state, timing }: Core, peer: ServerId): void {
+  if (state.kind !== 'follower' || state.leader?.id !== peer || state.suspected) return;
+  timing.noteStall(now - state.heardAt, now);
+  const electionAt = after(state.heardAt, timing.silenceMs(state.jitter, now));
+  if (electionAt > state.electionAt) state.electionAt = electionAt;
 }
 
 /**

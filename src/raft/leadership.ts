@@ -15,6 +15,7 @@ import { reachedByVoters } from './quorum.ts';
 import { appendBarrier } from './replication.ts';
 import { Rounds } from './rounds.ts';
 import { lastAliveAt } from './snapshots.ts';
+import { leaderHeartbeatMs } from './timing.ts';
 import type { Index, Instant, ServerId } from './types.ts';
 
 /**
@@ -87,7 +88,7 @@ export function beat(core: Core, leader: Leader): boolean {
     return false;
   }
   if (core.now < leader.beatAt) return false;
-  leader.beatAt = after(core.now, core.options.heartbeatMs);
+  leader.beatAt = after(core.now, leaderHeartbeatMs(core.options));
   for (const progress of leader.progress.values()) progress.look(core.now, core.log.lastIndex);
   return true;
 }

@@ -1,5 +1,17 @@
 import type { EntryName, ServerId, Term } from './types.ts';
 
+/**
+ * Shorter times for quick failover. A leader that has them uses them at once and announces it. A
+ * follower uses them only toward such a leader (timing.ts). All servers must have the same values.
+ */
+export interface QuickTiming {
+  /** The election timeout on a healthy network. It grows up to `RaftOptions.electionTimeoutMs`. */
+  readonly electionTimeoutMs: number;
+  /** Replaces `RaftOptions.promiseMs`, and must not be longer. */
+  readonly promiseMs: number;
+  readonly heartbeatMs: number;
+}
+
 /** The settings of Raft. */
 export interface RaftOptions {
   readonly id: ServerId;
@@ -25,6 +37,8 @@ export interface RaftOptions {
   readonly promiseMs: number;
   /** How often an idle leader sends a message to each follower. */
   readonly heartbeatMs: number;
+  /** Without it, the three times above always apply. */
+  readonly quick?: QuickTiming | undefined;
   /** A follower that commits do not wait for gets entries this often, unless commits stall (batching.ts). 0: all followers get each entry at once. */
   readonly batchIntervalMs: number;
   /** How often a server that has started asks whether another one leads (inquiry.ts). Infinity: never. */
@@ -76,7 +90,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
     heartbeatMs: electionTimeoutMs / 10,
     batchIntervalMs: 0,
     inquiryMs: electionTimeoutMs / 20,
-    leaseMarginMs: Math.max(1, promiseMs / 10),
+    leaseMarginMs: Math.max(1, (given.quick?.promiseMs ?? promiseMs) / 10),
     snapshotThreshold: 4096,
     snapshotThresholdBytes: 128 << 20,
     snapshotTrailing: 8192,

@@ -102,6 +102,7 @@ export interface TransportEvents {
   /** Called after all messages of the broken connection were received. */
   disconnected(peer: Sender['id']): void;
   unreachable(peer: Sender['id']): void;
+  messageArriving(peer: Sender['id']): void;
   snapshotArriving(from: Sender, term: Term): void;
   snapshotKeepalive(peer: Sender['id'], term: Term): void;
 }

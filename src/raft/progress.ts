@@ -72,6 +72,8 @@ export class Progress {
    * the first answer.
    */
   answerMs: number | undefined;
+  /** The average time from the start of a round until the follower's answer. C servers name no round. */
+  roundTripMs: number | undefined;
   /** Commits do not wait for this follower, so it gets entries in batches (batching.ts). */
   getsBatches = false;
   /** When the leader last sent entries up to the end of its log. */
@@ -256,6 +258,8 @@ export class Progress {
     this.#hasStoppedEchoing = this.echoes && round === 0;
     if (round > 0) {
       this.echoes = true;
+      const sentAt = rounds.startedAt(round);
+      if (sentAt !== undefined) this.roundTripMs = smoothed(this.roundTripMs, now - sentAt);
       this.#contact(round, rounds);
       return;
     }

@@ -26,6 +26,7 @@ import {
   onAppendEntries,
   onCommitted,
   onInstallSnapshot,
+  onMessageArriving,
   onSnapshotArriving,
   useCommitted,
 } from './following.ts';
@@ -58,6 +59,7 @@ import { spaceIn } from './space.ts';
 import { plainFormat } from './state-format.ts';
 import { type RaftStatus, statusOf } from './status.ts';
 import { isCredible } from './terms.ts';
+import { Timing } from './timing.ts';
 import { advanceTransfer, handOverAsWitness, onTransfer } from './transfer.ts';
 import type { Entry, Index, Instant, SnapshotMeta, Term, Vote } from './types.ts';
 
@@ -111,11 +113,14 @@ export class Raft {
         heardAt,
         promiseMs: options.electionTimeoutMs,
         leasePromiseMs: options.electionTimeoutMs,
-        electionMs: 0,
+        jitter: 0,
+        postponed: false,
         electionAt: now,
       },
       gaveWay: false,
       contact: noContact(),
+      timing: new Timing(options),
+      silentLeader: undefined,
       lastLeader: undefined,
       contradiction: undefined,
       inquiry: isNew ? undefined : newInquiry(now, options, random),
@@ -237,9 +242,7 @@ function isBeforeFirstLeader(vote: Vote, log: Log): boolean {
 function startFirstTimer(core: Core, isNew: boolean): void {
   restartTimer(core);
   if (!isNew || core.state.kind !== 'follower') return;
-  const { electionTimeoutMs, heartbeatMs } = core.options;
-  const randomPart = core.state.electionMs / electionTimeoutMs - 1;
-  core.state.electionAt = after(core.now, randomPart * heartbeatMs);
+  core.state.electionAt = after(core.now, core.state.jitter * core.options.heartbeatMs);
 }
 
 function handle(core: Core, event: Event): void {
@@ -290,6 +293,9 @@ function handle(core: Core, event: Event): void {
     case 'snapshotArriving':
       if (core.contradiction === undefined && isCredible(core, event.term))
         onSnapshotArriving(core, event.from, event.term);
+      return;
+    case 'messageArriving':
+      onMessageArriving(core, event.peer);
       return;
     case 'snapshotKeepalive':
       onSnapshotKeepalive(core, event.peer, event.term);
@@ -397,6 +403,7 @@ function transitionOf(core: Core): Transition {
     ready: state.kind === 'leader' && core.appliedIndex >= state.barrierIndex,
     transferring: state.kind === 'leader' && state.transfer !== undefined,
     configuration: core.log.configuration.configuration,
+    silentLeader: core.silentLeader,
   };
   const { contradiction, options } = core;
   const isFull = core.lacksSpace || (state.kind === 'leader' && state.heardOfFullDisk);

@@ -93,6 +93,7 @@ function mayLease(core: Core, leader: Leader): boolean {
 function leaseUntil(core: Core, leader: Leader): Instant {
   const ends = { own: forever, missing: never };
   const reached = reachedByVoters(core, leader, ({ contactAt }) => contactAt, ends);
-  const { leaseMarginMs, promiseMs } = core.options;
+  const { leaseMarginMs, quick } = core.options;
+  const { promiseMs } = quick ?? core.options;
   return after(reached as Instant, promiseMs - leaseMarginMs);
 }

@@ -15,6 +15,7 @@ import type { Progress } from './progress.ts';
 import { reachedByVoters } from './quorum.ts';
 import { entriesFor, entryFromDisk, readFromDisk } from './released-entries.ts';
 import { isDueBeforeRest, shipSnapshot } from './snapshots.ts';
+import { leaderHeartbeatMs, timeoutStep } from './timing.ts';
 import type { Entry, Index, Server, Term } from './types.ts';
 
 /** Adds an entry to the log of the leader. Its disk and the followers get the entry at the same time. Returns the index. */
@@ -74,8 +75,8 @@ function beatOne(
   progress: Progress,
   sent: boolean,
 ): void {
-  const { electionTimeoutMs, heartbeatMs } = core.options;
-  const alive = core.now < after(progress.heardAt, electionTimeoutMs);
+  const heartbeatMs = leaderHeartbeatMs(core.options);
+  const alive = core.now < after(progress.heardAt, core.options.electionTimeoutMs);
   if (progress.fromDisk?.entries?.length === 0) progress.fromDisk = undefined;
   const wanted = alive ? progress.burst(core.now, heartbeatMs) : 1;
   for (let count = sent ? 1 : 0; count < wanted; count++) {
@@ -189,6 +190,7 @@ function send(
     entries,
     round,
     hasShortLease: true,
+    timeoutStep: timeoutStep(core.options, progress.roundTripMs),
   });
   progress.sent(core.now, round);
 }

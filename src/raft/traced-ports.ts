@@ -43,6 +43,7 @@ export function tracedEvents(events: TransportEvents, { peers }: Trace): Transpo
       peers(`to ${peer}: no connection, messages may be lost`);
       events.unreachable(peer);
     },
+    messageArriving: (peer) => events.messageArriving(peer),
     snapshotArriving: (from, term) => events.snapshotArriving(from, term),
     snapshotKeepalive: (peer, term) => events.snapshotKeepalive(peer, term),
   };

@@ -6,8 +6,13 @@ import type { PeerTlsOptions } from '../cluster/peers/peer-tls.ts';
 import type { RaftThreadOptions } from '../cluster/raft-thread/raft-thread.ts';
 import { defaultSessionLimits, type SessionLimits } from '../gateway/ports/limits.ts';
 import { traceOptions } from '../operations/observe/trace-writer.ts';
-import { type Config, electionTimeoutMs, memoryBudget } from '../operations/settings/config.ts';
-import { raftOptions } from '../raft/options.ts';
+import {
+  type Config,
+  electionTimeoutMs,
+  hasQuickFailover,
+  memoryBudget,
+} from '../operations/settings/config.ts';
+import { type QuickTiming, raftOptions } from '../raft/options.ts';
 import type { StateMachineLimits } from '../replica/state-machine-dependencies.ts';
 import type { ClientAccess } from '../security/access/client-access.ts';
 import type { ServerTls } from '../security/tls/server-tls.ts';
@@ -55,6 +60,12 @@ function earlyCheckpoints({ maxLogSize }: Config): EarlyCheckpoints {
   return { logBytes: maxLogSize / 32, dataBytes: 8 * maxLogSize };
 }
 
+/**
+ * The timing without --network-latency. It is part of the protocol between servers: a follower
+ * keeps this promise to every leader that announces the quick lease, whatever its release.
+ */
+const QUICK_TIMING: QuickTiming = { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 };
+
 /** The settings of Raft and its thread. */
 export function raftThreadOptions(
   config: Config,
@@ -73,6 +84,7 @@ export function raftThreadOptions(
     electionTimeoutMs: timeoutMs,
     promiseMs: timeoutMs / 3,
     heartbeatMs: 1.5 * config.networkLatency,
+    quick: hasQuickFailover(config) ? QUICK_TIMING : undefined,
     batchIntervalMs: config.followerBatchInterval,
     snapshotThreshold: config.snapshotThreshold,
     snapshotThresholdBytes: snapshotThresholdBytes(config),

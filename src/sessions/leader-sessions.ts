@@ -7,8 +7,8 @@ import { WireSession } from './wire-session.ts';
 /** How long clients wait for a leader. */
 export const LEADER_WAIT_MS = 15_000;
 
-/** The pause before the leader is looked for again. */
-const PAUSE_MS = 50;
+/** The pause between two attempts to reach the leader doubles up to this time. */
+const LONGEST_PAUSE_MS = 50;
 
 /** Lends sessions on the leader, which is this server or another one. */
 export class LeaderSessions {
@@ -54,7 +54,7 @@ export class LeaderSessions {
 
   async #open({ database, identity }: Opening): Promise<WireSession> {
     const deadline = performance.now() + LEADER_WAIT_MS;
-    for (;;) {
+    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
       let reason = '';
       try {
         const { credentials } = this.#links;
@@ -66,7 +66,7 @@ export class LeaderSessions {
         reason = (error as Error).message;
       }
       if (performance.now() > deadline) throw DqliteError.of('notLeader', reason);
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   }
 }

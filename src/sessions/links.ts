@@ -5,9 +5,6 @@ import type { LinkUser, OpenLink } from './link.ts';
 import { LocalLink } from './local-link.ts';
 import { RemoteLink } from './remote-link.ts';
 
-/** How long another server may take to accept a connection. */
-const CONNECT_MS = 3000;
-
 /** The ends of `Links`. */
 export interface LinksDependencies {
   readonly gateway: Gateway;
@@ -45,19 +42,29 @@ export class Links {
   /** The way to the server that leads. Without a known leader it leads to this server, where the session waits until there is one. */
   async toLeader(identity: Identity): Promise<OpenLink> {
     const { dial, gateway } = this.#deps;
-    const { cluster, consensus, machine, server } = gateway.shared;
+    const { cluster, consensus, leaderWatch, machine, server } = gateway.shared;
     if (machine.leadingTerm !== undefined || machine.leadershipPending)
       return this.toHere(identity);
+    // During an election the other voters may still name the old leader, and this server may win.
+    if (consensus.latest.leader === undefined && leaderWatch.pending) return this.toHere(identity);
     // Spares hear nothing from the leader, so they ask.
     const leader = consensus.latest.leader ?? (await cluster.findLeader());
     if (leader === undefined || leader.id === server.id) return this.toHere(identity);
     return (user) => {
-      const signal = AbortSignal.timeout(CONNECT_MS);
       const isDeposed = (): boolean => {
         const { leader: present } = consensus.latest;
         return present !== undefined && present.id !== leader.id;
       };
-      return RemoteLink.open({ address: leader.address, dial, identity, signal, isDeposed }, user);
+      const { term } = consensus.latest;
+      const whenSilent = (run: () => void): (() => void) =>
+        machine.listen({
+          transition: () => {
+            const { latest } = consensus;
+            if (latest.term > term && latest.silentLeader === leader.id) run();
+          },
+        });
+      const { address } = leader;
+      return RemoteLink.open({ address, dial, identity, isDeposed, whenSilent }, user);
     };
   }
 }

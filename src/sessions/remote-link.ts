@@ -10,6 +10,9 @@ import { Writer } from '../protocol/words.ts';
 import type { Link, LinkUser } from './link.ts';
 import { handshakeWord } from './local-link.ts';
 
+/** How long another server may take to accept a connection. */
+const CONNECT_MS = 3000;
+
 /** The socket pauses while more bytes than this wait to be read. */
 const READ_AHEAD_BYTES = 256 * 1024;
 
@@ -21,10 +24,10 @@ export interface RemoteLinkOptions {
   readonly address: string;
   readonly dial: Dial;
   readonly identity: Identity;
-  /** Ends the attempt to connect. */
-  readonly signal: AbortSignal;
   /** The cluster has another leader now. */
   readonly isDeposed: () => boolean;
+  /** Calls `run` when the cluster replaces the server because it fell silent. Returns a function that cancels the call. */
+  readonly whenSilent: (run: () => void) => () => void;
 }
 
 /** How often a link checks whether its server still leads. */
@@ -41,10 +44,14 @@ export class RemoteLink implements Link {
    * @throws ClientError when the server cannot be reached, DqliteError when it refuses the user
    */
   static async open(
-    { address, dial, identity, isDeposed, signal }: RemoteLinkOptions,
+    { address, dial, identity, isDeposed, whenSilent }: RemoteLinkOptions,
     user: LinkUser,
   ): Promise<RemoteLink> {
-    const socket = await openSocket(address, signal, dial);
+    const socket = await connect(address, dial, whenSilent);
+    socket.once(
+      'close',
+      whenSilent(() => socket.destroy()),
+    );
     // `close` follows.
     socket.on('error', () => {});
     closeWhenDeposed(socket, isDeposed);
@@ -76,6 +83,23 @@ export class RemoteLink implements Link {
 
   close(): void {
     this.#socket.destroy();
+  }
+}
+
+async function connect(
+  address: string,
+  dial: Dial,
+  whenSilent: RemoteLinkOptions['whenSilent'],
+): Promise<Socket> {
+  const attempt = new AbortController();
+  const giveUp = (): void => attempt.abort(new DOMException('no answer', 'TimeoutError'));
+  const timer = setTimeout(giveUp, CONNECT_MS).unref();
+  const cancel = whenSilent(giveUp);
+  try {
+    return await openSocket(address, attempt.signal, dial);
+  } finally {
+    clearTimeout(timer);
+    cancel();
   }
 }
 

@@ -162,6 +162,7 @@ function appendEntries(entries: readonly Entry[], round = 0): AppendEntries {
     entries,
     round,
     hasShortLease: round > 0,
+    timeoutStep: 0,
   };
 }
 
@@ -205,7 +206,12 @@ t.test('a word without the mark of a round is read as round 0', (t) => {
     `0100000000000000${tail === '' ? '28' : '30'}00000000000000${fixed}0000000000000000${tail}`;
   const roundOf = (item: PeerItem | undefined): unknown => item && 'round' in item && item.round;
   t.equal(roundOf(decodeOne(append('0500000000007164'))), 5);
-  t.match(decodeOne(append('ffffffffff7f7164')), { round: 2 ** 47 - 1, hasShortLease: false });
+  t.match(decodeOne(append('ffffffffff7f7164')), {
+    round: 2 ** 44 - 1,
+    hasShortLease: false,
+    timeoutStep: 7,
+  });
+  t.match(decodeOne(append('0500000000907164')), { round: 5, hasShortLease: true, timeoutStep: 1 });
   t.match(decodeOne(append('0500000000807164')), { round: 5, hasShortLease: true });
   for (const tail of [
     '',
@@ -354,6 +360,7 @@ t.test('messages are correct wherever they begin in the memory that all writers 
       entries,
       round: i,
       hasShortLease: i % 2 === 0,
+      timeoutStep: i % 8,
     };
     framer.push(Buffer.concat(encodePeerMessage(sent)));
     if (!isDeepStrictEqual(framer.next(), sent)) wrong++;

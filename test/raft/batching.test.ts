@@ -4,13 +4,7 @@ import { ScriptedCluster } from './scripted-cluster.ts';
 /** Server 1 leads. It has just committed an entry, for which the followers answered in the order of their numbers. */
 function clusterOf(servers: string) {
   const cluster = new ScriptedCluster();
-  const runOne = (line: string): string => {
-    const [command = '', ...words] = line.split(' ');
-    const args = words.filter((word) => !word.includes('='));
-    const pairs = words.filter((word) => word.includes('=')).map((word) => word.split('='));
-    return cluster.run({ command, args, options: Object.fromEntries(pairs), input: '' });
-  };
-  const run = (...lines: string[]): string => lines.map(runOne).join('\n');
+  const run = (...lines: string[]): string => cluster.runLines(...lines);
   /** The servers that get an AppendEntries during a command, once for each message. */
   const receivers = (line: string): number[] =>
     Array.from(run(line).matchAll(/send (\d) <- appendEntries /g), ([, id]) => Number(id));

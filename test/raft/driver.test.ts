@@ -177,6 +177,7 @@ t.test('an answer is sent when the write that it depends on is on the disk', asy
     entries: [{ index: index(2), term: term(2), type: 'barrier', data: Buffer.alloc(8) }],
     round: 7,
     hasShortLease: false,
+    timeoutStep: 0,
   });
   t.equal(bench.sent.length, 0);
   await bench.finish();
@@ -278,7 +279,7 @@ t.test('a leader hears of the next leader before that one commits its entries', 
   bench.events.length = 0;
   // Server 2 has the entry, has won an election, and has committed the entry.
   const place = { prevIndex: index(3), prevTerm: leadership, leaderCommit: index(3) };
-  const rest = { entries: [], round: 1, hasShortLease: false };
+  const rest = { entries: [], round: 1, hasShortLease: false, timeoutStep: 0 };
   const message = { kind: 'appendEntries', term: term(leadership + 1), ...place, ...rest } as const;
   bench.driver.received({ id: id(2), address: 's2' }, message);
   const heard = bench.events.filter((event) => /^(apply|follower)/.test(event));

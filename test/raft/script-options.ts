@@ -18,10 +18,16 @@ export function roleIn(options: Directive['options'], n: number): Role {
  */
 export function optionsOf(options: Directive['options']): Partial<RaftOptions> {
   const entries = Object.entries(options).filter(
-    ([key]) => !['standbys', 'spares', 'witness'].includes(key),
+    ([key]) => !['standbys', 'spares', 'witness', 'quick'].includes(key),
   );
   const given = Object.fromEntries(entries.map(([key, value]) => [key, Number(value)]));
   return { inquiryMs: Number.POSITIVE_INFINITY, ...given };
+}
+
+/** Gives server `n` the quick timing of real servers if an option like `quick=1,2` names it. */
+export function timingIn(options: Directive['options'], n: number): Partial<RaftOptions> {
+  if (!options.quick?.split(',').includes(String(n))) return {};
+  return { quick: { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 } };
 }
 
 /** What a server knows at a start besides its log: `committed=3/2`, `leastLastTerm=3`. */
@@ -65,6 +71,7 @@ export function messageOf(kind: string, options: Directive['options']): PeerMess
       entries: entriesOf(options.entries ?? '', prevIndex),
       round: number('round'),
       hasShortLease: options.lease === 'short',
+      timeoutStep: number('timeoutStep'),
     },
     appendEntriesResult: {
       kind: 'appendEntriesResult',

@@ -33,7 +33,7 @@ import {
   term,
   testOptions,
 } from './cluster.ts';
-import { messageOf, optionsOf, rememberedIn, roleIn } from './script-options.ts';
+import { messageOf, optionsOf, rememberedIn, roleIn, timingIn } from './script-options.ts';
 
 interface Waiting {
   readonly from: TestServer;
@@ -43,7 +43,7 @@ interface Waiting {
 
 /**
  * A cluster for the scripts in test/raft/interaction. Nothing happens by itself: messages wait for `deliver`, writes
- * wait for `write`, and time passes only with `advance` and `live`. The output of a command describes everything that
+ * wait for `write`, and time passes only with `advance`, `live` and `freeze`, during which no timer fires. The output of a command describes everything that
  * happened.
  */
 export class ScriptedCluster implements Surroundings {
@@ -68,11 +68,25 @@ export class ScriptedCluster implements Surroundings {
     return this.#lines.join('\n') || 'ok';
   }
 
+  /** Runs commands that are written as in a script, and returns their output. */
+  runLines(...lines: string[]): string {
+    const runOne = (line: string): string => {
+      const [command = '', ...words] = line.split(' ');
+      const args = words.filter((word) => !word.includes('='));
+      const pairs = words.filter((word) => word.includes('=')).map((word) => word.split('='));
+      return this.run({ command, args, options: Object.fromEntries(pairs), input: '' });
+    };
+    return lines.map(runOne).join('\n');
+  }
+
   readonly #verbs: Readonly<Record<string, (directive: Directive) => void>> = {
     'add-nodes': ({ args, options }) => this.#addNodes(Number(args[0]), options),
     'add-empty': ({ args, options }) => this.#add(Number(args[0]), undefined, optionsOf(options)),
     tick: ({ args }) => this.#step(this.#server(args[0]), { type: 'tick' }),
     advance: ({ args }) => this.#advance(Number(args[0])),
+    freeze: ({ args }) => {
+      this.#now += Number(args[0]);
+    },
     live: ({ args }) => this.#live(Number(args[0])),
     campaign: ({ args }) => this.#campaign(this.#server(args[0])),
     propose: ({ args }) => this.#propose(this.#server(args[0]), args.slice(1)),
@@ -101,6 +115,9 @@ export class ScriptedCluster implements Surroundings {
     },
     disconnected: ({ args }) => {
       this.#step(this.#server(args[0]), { type: 'disconnected', peer: id(Number(args[1])) });
+    },
+    'message-arriving': ({ args }) => {
+      this.#step(this.#server(args[0]), { type: 'messageArriving', peer: id(Number(args[1])) });
     },
     receive: ({ args, options }) => this.#receive(this.#server(args[0]), args[1] ?? '', options),
     deliver: (directive) => this.#deliver(this.#take(directive)),
@@ -157,6 +174,12 @@ export class ScriptedCluster implements Surroundings {
       const { log } = this.#server(args[0]);
       this.#lines.push(...log.map(describeEntry));
     },
+    'silent-leader': ({ args }) => {
+      this.#lines.push(String(this.#server(args[0]).raft?.transition.silentLeader ?? 'none'));
+    },
+    deadline: ({ args }) => {
+      this.#lines.push(String((this.#server(args[0]).raft?.nextDeadline ?? 0) - this.#now));
+    },
     lease: ({ args }) => {
       const until = this.#server(args[0]).raft?.leaseUntil ?? Number.NaN;
       this.#lines.push(until > this.#now ? `for ${Math.round(until - this.#now)} ms` : 'none');
@@ -181,7 +204,8 @@ export class ScriptedCluster implements Surroundings {
     const roles: Record<number, Role> = {};
     for (let n = 1; n <= count; n++) roles[n] = roleIn(options, n);
     for (let n = 1; n <= count; n++) {
-      this.#add(n, roles, { ...optionsOf(options), isWitness: options.witness === String(n) });
+      const isWitness = options.witness === String(n);
+      this.#add(n, roles, { ...optionsOf(options), ...timingIn(options, n), isWitness });
     }
   }
 

@@ -79,6 +79,7 @@ function fakePorts(lines: string[]) {
     disconnected: () => {},
     unreachable: () => {},
     snapshotArriving: () => {},
+    messageArriving: () => {},
     snapshotKeepalive: () => {},
   };
   return { store, transport, events, data, finish: () => finish() };

@@ -1,5 +1,5 @@
 import type { Random } from '../../src/base/random.ts';
-import { type RaftOptions, raftOptions } from '../../src/raft/options.ts';
+import { type QuickTiming, type RaftOptions, raftOptions } from '../../src/raft/options.ts';
 import type { Configuration, Role, ServerId } from '../../src/raft/types.ts';
 import type { NetworkOptions } from './network.ts';
 import type { ClientOptions } from './register-clients.ts';
@@ -67,6 +67,24 @@ export function withWitness(settings: WorldSettings, seed: number): WorldSetting
   const witness = founders[(seed / witnessEvery) % 3];
   const hosts = settings.hosts.map((host) =>
     host === witness ? { ...host, raft: { ...host.raft, isWitness: true } } : host,
+  );
+  return { ...settings, hosts };
+}
+
+/** The quick timing of the simulation. */
+const quickTiming: QuickTiming = { electionTimeoutMs: 40, promiseMs: 25, heartbeatMs: 10 };
+
+/**
+ * Gives the servers quick timing in two of five seeds. In one of the two, the first server keeps the
+ * usual timing, like one that is not upgraded yet. This draws no number, so the other seeds do not depend on it.
+ */
+export function withQuickTiming(settings: WorldSettings, seed: number): WorldSettings {
+  if (seed % 5 < 3) return settings;
+  const usualHosts = seed % 5 === 4 ? 1 : 0;
+  const hosts = settings.hosts.map((host, at) =>
+    at < usualHosts
+      ? host
+      : { ...host, raft: { ...host.raft, quick: quickTiming, leaseMarginMs: 2.5 } },
   );
   return { ...settings, hosts };
 }

@@ -36,6 +36,7 @@ import {
   electionTimeoutMs,
   type HostSettings,
   type WorldSettings,
+  withQuickTiming,
   withWitness,
 } from './world-settings.ts';
 
@@ -99,7 +100,7 @@ export class World implements Surroundings {
     this.#random = seededRandom(seed);
     this.trace = new Trace(keep);
     if (typeof plan === 'string') {
-      this.#settings = withWitness(drawSettings(this.#random, plan), seed);
+      this.#settings = withQuickTiming(withWitness(drawSettings(this.#random, plan), seed), seed);
     } else {
       this.#scenario = plan;
       this.#settings = scenarioSettings(this.#random, plan);

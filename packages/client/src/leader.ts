@@ -7,7 +7,7 @@ import { type Dial, refusalOf } from './socket.ts';
 
 /** The pause after the first search. Each pause is twice as long as the one before, up to LONGEST_PAUSE_MS. */
 const FIRST_PAUSE_MS = 20;
-/** An election takes a second or more, so the client finds the new leader soon enough with this pause. */
+/** A failover takes 300 ms or more, so the client finds the new leader soon enough with this pause. */
 const LONGEST_PAUSE_MS = 250;
 /** A server that does not answer in this time is asked again in the next search. */
 const ATTEMPT_TIMEOUT_MS = 5000;
@@ -16,6 +16,8 @@ const ATTEMPT_TIMEOUT_MS = 5000;
  * asked again after this time.
  */
 const ASK_AGAIN_MS = 1000;
+/** While the server that another one has named does not answer, the other one is asked again this often. */
+const RECHECK_MS = 100;
 /** A server that has just lost the leadership may name a server that names another server. */
 const MAX_REDIRECTS = 3;
 
@@ -151,37 +153,78 @@ async function askOne(
   address: string,
   answers: Answers,
   signal: AbortSignal,
+  redirects = 0,
 ): Promise<Connection> {
-  let asked = address;
-  for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-    const leader = await leaderNamedBy(servers, asked, signal).catch((error: Error) => {
-      if (!signal.aborted) answers.set(asked, error);
-      throw error;
-    });
-    if (leader.connection !== undefined) return leader.connection;
-    answers.set(asked, leader.address === '' ? 'knows no leader' : `names ${leader.address}`);
-    if (leader.address === '') break;
-    asked = leader.address;
-  }
-  throw new ClientError('noLeader', `${address} leads to no leader`);
-}
-
-/** Asks one server for the address of the leader. When the server names itself, the result has the connection to it. */
-async function leaderNamedBy(
-  servers: ServerList,
-  address: string,
-  signal: AbortSignal,
-): Promise<{ address: string; connection?: Connection }> {
-  const connection = await servers.connect(address, signal);
+  const noteFailure = (error: Error): never => {
+    if (!signal.aborted) answers.set(address, error);
+    throw error;
+  };
+  const connection = await servers.connect(address, signal).catch(noteFailure);
   try {
-    const answer = await connection.ask({ kind: 'leader', unused: 0n }, 'server', signal);
-    if (answer.address === address) return { address, connection };
-    connection.close();
-    return { address: answer.address };
+    let named = await leaderNamedBy(connection, signal).catch(noteFailure);
+    while (named !== address) {
+      answers.set(address, named === '' ? 'knows no leader' : `names ${named}`);
+      if (named === '' || redirects === MAX_REDIRECTS) {
+        throw new ClientError('noLeader', `${address} leads to no leader`);
+      }
+      const next = named;
+      const outcome = await followUnlessReplaced(connection, next, signal, (ended) =>
+        askOne(servers, next, answers, ended, redirects + 1),
+      );
+      if (typeof outcome !== 'string') {
+        connection.close();
+        return outcome;
+      }
+      named = outcome;
+    }
+    return connection;
   } catch (error) {
     connection.close();
     throw error;
   }
+}
+
+/**
+ * Follows the redirect to `named`, and resolves to the connection to the leader. A leader that hangs
+ * accepts connections but never answers, so `referrer` is asked again meanwhile. If it names another
+ * server first, the result is that address.
+ */
+async function followUnlessReplaced(
+  referrer: Connection,
+  named: string,
+  signal: AbortSignal,
+  follow: (signal: AbortSignal) => Promise<Connection>,
+): Promise<Connection | string> {
+  const decided = new AbortController();
+  const ended = anySignal([signal, decided.signal]);
+  const following = follow(ended);
+  // The redirect is still good if the referrer fails.
+  const replaced = otherLeaderThan(named, referrer, ended).catch(() => following);
+  try {
+    const outcome = await Promise.race([following, replaced]);
+    if (typeof outcome === 'string') following.then((late) => late.close()).catch(() => {});
+    return outcome;
+  } finally {
+    decided.abort();
+  }
+}
+
+async function otherLeaderThan(
+  named: string,
+  referrer: Connection,
+  signal: AbortSignal,
+): Promise<string> {
+  for (;;) {
+    await pause(RECHECK_MS, signal);
+    const present = await leaderNamedBy(referrer, signal);
+    if (present !== named && present !== '') return present;
+  }
+}
+
+/** The address of the leader, or an empty string if the server knows none. */
+async function leaderNamedBy(connection: Connection, signal: AbortSignal): Promise<string> {
+  const { address } = await connection.ask({ kind: 'leader', unused: 0n }, 'server', signal);
+  return address;
 }
 
 /** The client cannot use the address, or the server does not let the client in. It does not help to ask again. */

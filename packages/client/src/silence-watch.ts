@@ -1,8 +1,11 @@
 import type { ConnectionPool } from './connection-pool.ts';
 import { connectToLeader, type ServerList } from './leader.ts';
 
-/** A server that answers nothing for so long may be gone. */
-const SILENCE_MS = 2000;
+/**
+ * A server that answers nothing for so long may be gone. The watch notices that within twice this
+ * time, which is before the other servers can have elected a new leader.
+ */
+const SILENCE_MS = 500;
 /** While the same server leads, the calls are only long ones: the pauses between the questions grow up to this. */
 const LONGEST_PAUSE_MS = 30_000;
 /** How long the other servers may take to say who leads. */

@@ -107,6 +107,7 @@ export class RaftNode {
           received: (from, message) => this.driver.received(from, message),
           disconnected: (peer) => this.driver.disconnected(peer),
           unreachable: (peer) => this.driver.unreachable(peer),
+          messageArriving: (peer) => this.driver.messageArriving(peer),
           snapshotArriving: (from, term) => this.driver.snapshotArriving(from, term),
           snapshotKeepalive: (peer, term) => this.driver.snapshotKeepalive(peer, term),
         },

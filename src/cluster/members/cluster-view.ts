@@ -37,6 +37,8 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const { consensus } = raft;
   const inquiry = new LeaderInquiry({ self, consensus, clock: nodeClock, dial, signal });
   const newestEntry = new NewestEntryQuestions({ consensus, dial, signal });
+  const stopListening = deps.machine.listen({ transition: () => newestEntry.leaveSilentLeader() });
+  signal.addEventListener('abort', stopListening);
   const age = watchDataAge(deps);
   return {
     report,

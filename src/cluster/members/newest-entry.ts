@@ -61,6 +61,12 @@ export class NewestEntryQuestions {
     }
   }
 
+  /** Fails the question that waits for a leader which the cluster has replaced because it fell silent. */
+  leaveSilentLeader(): void {
+    const link = this.#link;
+    if (link?.leader === this.#deps.consensus.latest.silentLeader) link?.connection.close();
+  }
+
   #hasRefused({ id }: Leader): boolean {
     return this.#refusal?.leader === id && performance.now() < this.#refusal.until;
   }

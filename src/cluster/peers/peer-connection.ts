@@ -132,6 +132,7 @@ export class PeerConnection {
     // On a slow link a single message of a snapshot can take longer than an election timeout.
     this.#arriving(this.#installing);
     this.#goOn();
+    if (this.#framer.bufferedBytes > 0) this.#deps.events.messageArriving(this.sender.id);
     if (this.#framer.bufferedBytes > LONG_BYTES) this.#deps.gathering();
   }
 

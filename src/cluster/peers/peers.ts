@@ -267,6 +267,7 @@ export class Peers implements Transport {
           this.#links.get(from.id)?.heard();
           events.received(from, message);
         },
+        messageArriving: (peer) => events.messageArriving(peer),
         snapshotArriving: (from, term) => events.snapshotArriving(from, term),
         lacksPages: (from, answer) => {
           const link = this.#links.get(from.id);

@@ -1,4 +1,4 @@
-import type { Config } from '../settings/config.ts';
+import { type Config, hasQuickFailover } from '../settings/config.ts';
 import { type Condition, condition } from './condition-table.ts';
 
 /** Values of settings by their flags. */
@@ -11,7 +11,7 @@ export type SharedSettings = { readonly [flag: string]: string };
 export function sharedSettings(config: Config): SharedSettings {
   const presence = (value: unknown): string => (value === undefined ? 'not set' : 'set');
   const ofAll = {
-    '--network-latency': String(config.networkLatency),
+    '--network-latency': hasQuickFailover(config) ? 'not set' : String(config.networkLatency),
     '--voters': String(config.voters),
     '--standbys': String(config.standbys),
     '--no-role-management': config.roleManagement ? 'not set' : 'set',

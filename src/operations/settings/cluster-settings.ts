@@ -46,7 +46,7 @@ export const clusterSettings = {
     fallback: 200,
     group: 'cluster',
     doc: 'Longest time that a message between servers usually takes, in milliseconds',
-    note: 'The election timeout is 15 times as long, the pause between heartbeats 1.5 times, and the election after the death of a leader about 5 times. Give all servers the same value.',
+    note: 'Without it, [failover](operations.md#when-the-leader-changes) is quicker and adapts to the network, and only the longest timeouts follow the default. With it, the election timeout is 15 times as long, the heartbeat interval 1.5 times, and the election after the death of a leader starts after about 5 times. Give all servers the same value.',
   }),
   fingerprintInterval: setting({
     kind: time('MS', 0, 24 * hour),

@@ -214,6 +214,11 @@ function listed(problems: readonly string[]): string {
   return `${problems.length} settings need attention:\n${problems.map((line) => `  ${line}`).join('\n')}`;
 }
 
+/** Whether the election timeout adapts, with `electionTimeoutMs` as its upper bound. */
+export function hasQuickFailover({ origins }: Config): boolean {
+  return origins.networkLatency === 'default';
+}
+
 /** The election timeout. It is 15 times the network latency, as in C dqlite. */
 export function electionTimeoutMs({ networkLatency }: Config): number {
   return 15 * networkLatency;

@@ -110,6 +110,7 @@ export function worldFor(
       disconnected: (peer) => void world.disconnected.push(peer),
       unreachable: (peer) => void world.unreachable.push(peer),
       snapshotArriving: (_from, term) => void world.arriving.push(term),
+      messageArriving: () => {},
       snapshotKeepalive: () => {},
     },
     ...deps,
@@ -223,6 +224,7 @@ export function heartbeat(
     entries: [],
     round: 0,
     hasShortLease: false,
+    timeoutStep: 0,
   };
 }
 

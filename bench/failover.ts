@@ -1,0 +1,111 @@
+/**
+ * Measures how long writes stop when the leader of three servers is killed or stopped, beside etcd.
+ * Usage: node --import=tsx bench/failover.ts [--rounds N] [--ours-only]
+ */
+import { tmpdir } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { connect } from '../packages/client/src/index.ts';
+import { type ServerProcess, startServer } from '../test/support/server-process.ts';
+import { type Contestant, dqliteServers, type RunningCluster } from './contestant.ts';
+import { etcd } from './etcd.ts';
+import { untilWrite } from './first-write.ts';
+import { ourKind } from './kinds.ts';
+import { surroundingsFor } from './surroundings.ts';
+
+/** The time for a server to come back and catch up. A random part keeps faults out of step with heartbeats. */
+const SETTLE_MS = 2000;
+const RETRY_MS = 10;
+
+/** Causes the fault, and resolves to the milliseconds until a write succeeds. */
+type Writer = (cluster: RunningCluster, leader: string, fault: () => void) => Promise<number>;
+
+const signals = { killed: 'SIGKILL', stopped: 'SIGSTOP' } as const;
+
+/** Writes once to warm up the connection, causes the fault, and retries a write until it succeeds. */
+async function timeWrites(write: () => Promise<unknown>, fault: () => void): Promise<number> {
+  await write();
+  const begin = performance.now();
+  fault();
+  for (;;) {
+    try {
+      await write();
+      return performance.now() - begin;
+    } catch {
+      await pause(RETRY_MS);
+    }
+  }
+}
+
+const insert = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (1)';
+
+/** Our client is connected to the leader, and has to notice the fault by itself. */
+const ourClient: Writer = async ({ addresses }, _leader, fault) => {
+  const database = await connect({ servers: [...addresses], database: 'app' });
+  try {
+    return await timeWrites(() => database.exec(insert), fault);
+  } finally {
+    await database.close();
+  }
+};
+
+/** A follower forwards the requests to the leader. */
+const httpAtFollower: Writer = ({ addresses }, leader, fault) => {
+  const follower = addresses.find((address) => address !== leader);
+  return timeWrites(async () => {
+    const response = await fetch(`http://${follower}/app`, { method: 'POST', body: insert });
+    const text = await response.text();
+    if (!response.ok) throw new Error(text);
+  }, fault);
+};
+
+/** The Go client of `load` asks only the survivors, so it never waits for the old leader. */
+function goClient(load: string): Writer {
+  return ({ addresses }, leader, fault) => {
+    const survivors = addresses.filter((address) => address !== leader);
+    return untilWrite(load, { addresses: survivors }, async () => fault());
+  };
+}
+
+async function measure(cluster: RunningCluster, writer: Writer, fault: keyof typeof signals) {
+  await pause(SETTLE_MS * (1 + Math.random() / 10));
+  const leader = await cluster.leader();
+  const at = cluster.addresses.indexOf(leader);
+  const server = cluster.servers[at] as ServerProcess;
+  const ms = await writer(cluster, leader, () => process.kill(server.processId, signals[fault]));
+  const command = cluster.commands[at];
+  if (fault === 'stopped') process.kill(server.processId, 'SIGCONT');
+  else if (command !== undefined) cluster.servers[at] = await startServer(command);
+  return ms;
+}
+
+async function report(contestant: Contestant, writers: Readonly<Record<string, Writer>>) {
+  const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs: 0 }, tmpdir());
+  const cluster = await contestant.start(surroundings);
+  try {
+    for (const [client, writer] of Object.entries(writers)) {
+      for (const fault of ['killed', 'stopped'] as const) {
+        const times: number[] = [];
+        for (let round = 0; round < Number(values.rounds); round++) {
+          times.push(Math.round(await measure(cluster, writer, fault)));
+        }
+        times.sort((a, b) => a - b);
+        const figures = `${times[times.length >> 1]} ms (${times[0]}-${times.at(-1)})`;
+        process.stdout.write(`${contestant.name}, ${client}, leader ${fault}: ${figures}\n`);
+      }
+    }
+  } finally {
+    await cluster.stop();
+    await surroundings.close();
+  }
+}
+
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '9' }, 'ours-only': { type: 'boolean' } },
+});
+const other = values['ours-only'] ? undefined : etcd();
+await report(dqliteServers('dqlited', ourKind({})), {
+  'our client': ourClient,
+  'HTTP at a follower': httpAtFollower,
+});
+if (other?.load !== undefined) await report(other, { 'Go client': goClient(other.load) });

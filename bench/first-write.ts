@@ -1,0 +1,26 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { environmentFor, type Target } from './load.ts';
+
+/** The milliseconds from the start of an event to the first write that a client can make after it. */
+export async function untilWrite(
+  load: string,
+  target: Target,
+  event: () => Promise<void>,
+): Promise<number> {
+  const client = spawn(load, ['first', target.addresses.join()], {
+    env: environmentFor(target),
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  const exited = once(client, 'exit');
+  await once(client.stdout, 'data');
+  const begin = performance.now();
+  const happened = event();
+  // Without servers the client would try for ever.
+  happened.catch(() => client.kill());
+  client.stdin.end('\n');
+  await exited;
+  const took = performance.now() - begin;
+  await happened;
+  return took;
+}

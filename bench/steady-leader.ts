@@ -1,0 +1,57 @@
+/**
+ * Saturates three servers with default settings, and counts the elections. Exits with 1 if there is one.
+ * Usage: node --import=tsx bench/steady-leader.ts [--minutes N] [--round-trip-ms N]
+ * A round-trip time needs root, because each server gets a network namespace.
+ */
+import { tmpdir } from 'node:os';
+import { parseArgs } from 'node:util';
+import { ourKind } from './kinds.ts';
+import { buildLoad, prepareTables, runLoad } from './load.ts';
+import { surroundingsFor } from './surroundings.ts';
+import { ThreeServers } from './three-servers.ts';
+
+/** They run at the same time. No client pauses between its requests. */
+const loads = [
+  { workload: 'insert', connections: 256 },
+  { workload: 'update', connections: 64 },
+  { workload: 'read', connections: 64 },
+  { workload: 'range', connections: 16 },
+];
+
+/** The highest term of the servers. Every election raises it. */
+async function termOf({ addresses }: ThreeServers): Promise<number> {
+  const terms = addresses.map(async (address) => {
+    const metrics = await (await fetch(`http://${address}/metrics`)).text();
+    return Number(/^dqlited_raft_term\S* (\d+)$/m.exec(metrics)?.[1]);
+  });
+  return Math.max(...(await Promise.all(terms)));
+}
+
+const { values } = parseArgs({
+  options: {
+    minutes: { type: 'string', default: '10' },
+    'round-trip-ms': { type: 'string', default: '0' },
+  },
+});
+buildLoad();
+const networkDelayMs = Number(values['round-trip-ms']) / 2;
+const surroundings = await surroundingsFor({ syncDelayMs: 0, networkDelayMs }, tmpdir());
+const cluster = await ThreeServers.start(ourKind({}), surroundings);
+try {
+  await prepareTables(cluster);
+  const before = await termOf(cluster);
+  await Promise.all(
+    loads.map(async (load) => {
+      const report = await runLoad(cluster, load, Number(values.minutes) * 60_000);
+      const rate = Math.round(report.operations / report.seconds);
+      const errors = JSON.stringify(report.errors);
+      process.stdout.write(`${load.workload}@${load.connections}: ${rate} /s, errors ${errors}\n`);
+    }),
+  );
+  const elections = (await termOf(cluster)) - before;
+  process.stdout.write(`${elections} elections\n`);
+  if (elections !== 0) process.exitCode = 1;
+} finally {
+  await cluster.stop();
+  await surroundings.close();
+}
