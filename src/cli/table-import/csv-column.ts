@@ -82,6 +82,7 @@ export class CsvColumn {
   readonly #rounded = new Tally();
   /** Whole numbers like (125), which were read as negative in a column that has no declared type. */
   readonly #negated = new Tally();
+  readonly #addresses = new Tally();
   #zeros = new TrailingZeros();
   readonly #expectation: Expectation;
   /** How many groups of digits the numbers have. Codes like 123.456.789 all have the same count. */
@@ -162,6 +163,10 @@ export class CsvColumn {
       ...(declared?.warnings ?? []),
       ...roundingWarnings(name, this.#rounded),
       ...this.#zeros.warnings(name),
+      ...this.#addresses.warnings(
+        (values) =>
+          `${name} may hold IP addresses: the points were read as thousands marks in ${values} (a TEXT column keeps them)`,
+      ),
       ...this.#negated.warnings(
         (values) =>
           `${name} has whole numbers that were read as negative: ${values} (a TEXT column keeps them as they are)`,
@@ -186,6 +191,7 @@ export class CsvColumn {
     this.declared?.reset();
     this.#rounded.reset();
     this.#negated.reset();
+    this.#addresses.reset();
     this.#zeros = new TrailingZeros();
   }
 
@@ -260,19 +266,19 @@ export class CsvColumn {
     const takesOnlyNumbers = this.declared?.kind === 'integer' || this.declared?.kind === 'real';
     const takesIntegers = isNumeric || type !== 'empty';
     const takesFractions = !isGuess && type === 'REAL';
-    const mayBeVersions = !isNumeric && mark === '.';
     const isNumberAtAll = (cell: string): boolean =>
       marks.some((one) => this.#numberIn(cell, this.#readings[one]));
     return (cell, line) => {
       const plain =
         (takesFractions && plainFractionIn(cell, mark)) || (takesIntegers && plainIntegerIn(cell));
-      if (plain && mayBeVersions && plain.type === 'float') this.#zeros.add(cell, line);
+      if (plain && !isNumeric && plain.type === 'float') this.#zeros.add(cell, line);
       if (plain) return plain;
       if (cell.trim() === '') return nullValue;
       if (isGuess && /[.,]/.test(cell) && isNumberAtAll(cell)) throw new SampleMisleads();
       const number = this.#numberIn(cell, reading);
       if (number !== undefined && (isNumeric || fits(type, number))) {
         if (number.isRounded) this.#rounded.add(shown(cell), line);
+        if (!isNumeric && ipAddress.test(cell)) this.#addresses.add(shown(cell), line);
         if (!isNumeric && number.type === 'integer' && isAccountingNegative(cell)) {
           this.#negated.add(shown(cell), line);
         }

@@ -17,6 +17,9 @@ const usualPairs = 10;
 const summaryKey =
   /\b(account|bank|iban|bic|sort code|holder|owner|customer|client|name|statement|report|period|date|from|to|balance|currency|created|generated|exported|von|bis|compte|titulaire|solde|devise)\b|konto|kunde|inhaber|zeitraum|datum|saldo|währung|erstellt|sortierung/i;
 
+/** A cell that stands for a missing value, and so belongs to a row rather than a header. */
+const missingValue = /^\s*(#?n\/a|null|none|nan|-+|\?+)\s*$/i;
+
 /** Where the table begins. Positions refer to the records that were searched. */
 export interface HeaderChoice {
   readonly header: number;
@@ -100,6 +103,7 @@ export function findHeader(
         // A stray quote must not hide rows, so the lines are also judged one by one.
         const lines = above.flatMap((one) => linesOf(one, dialect));
         if (mayBeTable(above, candidate) || mayBeTable(lines, candidate)) verdict = 'unknown';
+        if (at === 1 && !isSetApart && mayBeFirstRow(record, previous)) verdict = 'unknown';
       }
       if (verdict === 'header') choice = { header: at, rival: undefined };
       if (verdict === 'unknown') choice = { ...choice, rival: choice.rival ?? at };
@@ -107,6 +111,14 @@ export function findHeader(
     hasTable ||= hasSameLength && record.cells.length > 1;
   }
   return choice;
+}
+
+/** Whether `record` may be the first row below a header, `first`, that leaves some columns unnamed. */
+function mayBeFirstRow(record: CsvRecord, first: CsvRecord): boolean {
+  if (record.cells.some((cell) => missingValue.test(cell))) return true;
+  const [key = ''] = first.cells;
+  if (reachOf(first) < 2 || summaryKey.test(key) || isProse(first)) return false;
+  return !first.cells.some((cell) => /[\d:]/.test(cell));
 }
 
 /**

@@ -10,9 +10,9 @@ export class TrailingZeros {
   /** The first of the cells with the most decimals that end with a zero. */
   #padded: { readonly cell: string; readonly line: number; readonly decimals: number } | undefined;
 
-  /** @param cell digits with a decimal point */
+  /** @param cell digits with a decimal point or comma */
   add(cell: string, line: number): void {
-    const decimals = cell.length - cell.indexOf('.') - 1;
+    const decimals = cell.length - cell.search(/[.,]/) - 1;
     this.#hasNegative ||= cell.startsWith('-');
     this.#fewestDecimals = Math.min(this.#fewestDecimals, decimals);
     if (cell.endsWith('0') && decimals > (this.#padded?.decimals ?? 1)) {
@@ -25,7 +25,7 @@ export class TrailingZeros {
     const { cell, decimals, line } = this.#padded;
     if (decimals === this.#fewestDecimals) return [];
     return [
-      `${column} may hold versions or codes: ${shown(cell)} in line ${line} was loaded as the number ${Number(cell)} (a TEXT column keeps trailing zeros)`,
+      `${column} may hold versions or codes: ${shown(cell)} in line ${line} was loaded as the number ${Number(cell.replace(',', '.'))} (a TEXT column keeps trailing zeros)`,
     ];
   }
 }

@@ -413,6 +413,26 @@ t.test('renamed columns and lost trailing zeros get a warning', async (t) => {
   }
 });
 
+t.test('a header with unnamed columns is not skipped as a title', async (t) => {
+  for (const text of [
+    'Product,,\nApple,red,n/a\nPear,green,5\nPlum,blue,7\n',
+    'Payee,Memo\nShell,fuel,pending\nAldi,food,12.50\nLidl,food,8.20\n',
+    'a,b\n1,Ann,\n,2,Bob\n',
+  ]) {
+    t.match(await rowsOf(text), /--skip 0 or --skip 1/, text);
+  }
+});
+
+t.test('lost trailing zeros are reported with decimal commas, too', async (t) => {
+  const { said } = await load('id,tags\n1,"1,2"\n2,"5,10"\n3,"5,1"\n');
+  t.match(said, /"5,10" in line 3 was loaded as the number 5.1/);
+});
+
+t.test('IP addresses that are read as numbers get a warning', async (t) => {
+  const { said } = await load('ip;v\n192.168.100.200;1,5\n10.100.200.100;2,5\n');
+  t.match(said, /may hold IP addresses.*2 values, first "192.168.100.200" in line 2/);
+});
+
 t.test('JSON keeps the order of its keys', async (t) => {
   const nested = '{"b":1,"10":[{"2":"a, \\"b\\": {","1":1.50}],"2":{},"isLosslessNumber":true}';
   const { names, rows } = await load(`{ "z" : ${nested.replace('[', ' [\n')}, "7": [], "1": "x" }`);
