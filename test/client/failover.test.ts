@@ -256,3 +256,22 @@ t.test(
     t.ok(leader.process.running);
   },
 );
+
+t.test("with readFrom: 'all', queries leave whichever server hangs", async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const leader = await cluster.leader();
+  const options = { servers: cluster.addresses, database: 'app', timeoutMs: 3_600_000 };
+  const database = await connect({ ...options, readFrom: 'all', connections: 6 });
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE notes (text)');
+  const counts = () =>
+    Promise.all(
+      Array.from({ length: 6 }, () => database.query('SELECT count(*) FROM notes').value()),
+    );
+  await counts();
+
+  const follower = cluster.nodes.find((node) => node !== leader);
+  process.kill(follower.process.processId, 'SIGSTOP');
+  t.strictSame(await counts(), [0, 0, 0, 0, 0, 0]);
+  t.ok(follower.process.running);
+});

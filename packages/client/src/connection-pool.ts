@@ -37,6 +37,19 @@ export class ConnectionPool {
     return Math.max(0, ...[...this.#inUse].map(({ silentMs }) => silentMs));
   }
 
+  /** The servers that have left a call without an answer for at least `ms`. */
+  silentServers(ms: number): string[] {
+    const silent = [...this.#inUse].filter(({ silentMs }) => silentMs >= ms);
+    return [...new Set(silent.map(({ address }) => address))];
+  }
+
+  /** Closes all connections to a server that hangs. */
+  closeAllTo(address: string): void {
+    for (const connection of [...this.#idle, ...this.#inUse]) {
+      if (connection.address === address) connection.giveUp('it does not answer');
+    }
+  }
+
   /** Closes all connections to other servers than this one, which leads. */
   closeOthers(leader: string): void {
     for (const connection of [...this.#idle, ...this.#inUse]) {

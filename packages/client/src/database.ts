@@ -102,12 +102,12 @@ export class Database extends Queries {
     const openConnection = onLeader(servers, database, { declaredTypes }, newLeader);
     this.#pool = new ConnectionPool(openConnection, connections);
     this.#sharing = connections === 1 ? new OneSession() : new SeparateCalls();
-    this.#silence = new SilenceWatch(this.#pool, servers);
+    this.#silence = SilenceWatch.ofLeader(this.#pool, servers);
     if (options.readFrom !== 'all') this.#sharedReads = new SharedReads(openConnection);
     else {
       const reads = { maxStalenessMs: options.maxStalenessMs ?? 0 };
       const openReader = onAnyServer(servers, database, { declaredTypes, reads });
-      this.#readers = new Readers(openReader, connections);
+      this.#readers = new Readers(openReader, connections, servers);
     }
     this.#timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     // Clients begin with different servers, which spreads their subscriptions.

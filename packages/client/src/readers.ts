@@ -2,6 +2,8 @@ import { ConnectionPool, type OpenConnection } from './connection-pool.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { Deadline } from './deadline.ts';
 import { ClientError } from './errors.ts';
+import type { ServerList } from './leader.ts';
+import { SilenceWatch } from './silence-watch.ts';
 
 /** After a failure the leader answers all queries for this time. */
 const PAUSE_MS = 1000;
@@ -9,10 +11,12 @@ const PAUSE_MS = 1000;
 /** Connections for reads on all servers. When one of them cannot answer, the leader does. */
 export class Readers {
   readonly #pool: ConnectionPool;
+  readonly #silence: SilenceWatch;
   #pausedUntil = 0;
 
-  constructor(openConnection: OpenConnection, limit: number) {
+  constructor(openConnection: OpenConnection, limit: number, servers: ServerList) {
     this.#pool = new ConnectionPool(openConnection, limit);
+    this.#silence = SilenceWatch.ofReaders(this.#pool, servers);
   }
 
   /** Undefined: the leader has to answer. @throws ClientError when the call is over */
@@ -35,6 +39,7 @@ export class Readers {
   }
 
   close(): void {
+    this.#silence.stop();
     this.#pool.close();
   }
 

@@ -11,21 +11,35 @@ const LONGEST_PAUSE_MS = 30_000;
 /** How long the other servers may take to say who leads. */
 const QUESTION_MS = 5000;
 
+/** A server that takes longer to answer on a new connection hangs, rather than running a long query. */
+const PROBE_MS = 2000;
+
 /**
- * Notices that the leader is gone without a word. When a machine loses its power or its network, no connection ends, and calls would wait for
- * their answers until their deadline. So the client asks the other servers who leads. When it is another one, the connections to the old leader
- * are closed, and their calls go on as after any other loss of the leader.
+ * Notices that a server is gone without a word. When a machine loses its power or its network, no
+ * connection ends, and calls would wait until their deadline. The watch closes such connections, so
+ * that their calls go on as after any other loss of the server.
  */
 export class SilenceWatch {
   readonly #pool: ConnectionPool;
-  readonly #servers: ServerList;
+  readonly #ask: () => Promise<unknown>;
   #timer: NodeJS.Timeout | undefined;
   #pauseMs = SILENCE_MS;
   #isStopped = false;
 
-  constructor(pool: ConnectionPool, servers: ServerList) {
+  /** Watches connections to the leader, and closes them when another server leads. */
+  static ofLeader(pool: ConnectionPool, servers: ServerList): SilenceWatch {
+    return new SilenceWatch(pool, () => leaveOldLeader(pool, servers));
+  }
+
+  /** Watches connections to any server, and closes those to a server that fails a probe. */
+  static ofReaders(pool: ConnectionPool, servers: ServerList): SilenceWatch {
+    const leave = (address: string) => leaveIfHung(pool, servers, address);
+    return new SilenceWatch(pool, () => Promise.all(pool.silentServers(SILENCE_MS).map(leave)));
+  }
+
+  private constructor(pool: ConnectionPool, ask: () => Promise<unknown>) {
     this.#pool = pool;
-    this.#servers = servers;
+    this.#ask = ask;
     pool.onUse = () => this.#begin();
   }
 
@@ -47,14 +61,32 @@ export class SilenceWatch {
     this.#timer = undefined;
     if (this.#pool.isBusy) this.#begin();
   }
+}
 
-  async #ask(): Promise<void> {
-    try {
-      const leader = await connectToLeader(this.#servers, AbortSignal.timeout(QUESTION_MS));
-      leader.close();
-      this.#pool.closeOthers(leader.address);
-    } catch {
-      // Nobody leads yet.
-    }
+async function leaveOldLeader(pool: ConnectionPool, servers: ServerList): Promise<void> {
+  try {
+    const leader = await connectToLeader(servers, AbortSignal.timeout(QUESTION_MS));
+    leader.close();
+    pool.closeOthers(leader.address);
+  } catch {
+    // Nobody leads yet.
+  }
+}
+
+/** The probe asks for the members, because a healthy server answers that at once, also during an election. */
+async function leaveIfHung(
+  pool: ConnectionPool,
+  servers: ServerList,
+  address: string,
+): Promise<void> {
+  const signal = AbortSignal.timeout(PROBE_MS);
+  try {
+    const probe = await servers.connect(address, signal);
+    await probe
+      .ask({ kind: 'cluster', format: 1n }, 'servers', signal)
+      .finally(() => probe.close());
+  } catch {
+    // A refusal shows that the server runs, and so does an answer to a call in the meantime.
+    if (signal.aborted && pool.silentServers(PROBE_MS).includes(address)) pool.closeAllTo(address);
   }
 }
