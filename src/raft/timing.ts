@@ -33,25 +33,25 @@ export class Timing {
   }
 
   get isQuick(): boolean {
-    return this.#quick !== undefined;
+    return this.#quick() !== undefined;
   }
 
-  get #quick(): RaftOptions['quick'] {
+  #quick(): RaftOptions['quick'] {
     return this.#step > 0 ? this.#options.quick : undefined;
   }
 
   get heartbeatMs(): number {
-    return (this.#quick ?? this.#options).heartbeatMs;
+    return (this.#quick() ?? this.#options).heartbeatMs;
   }
 
   /** How long this server refuses other candidates after a message, while the leader stays connected. */
   get connectedPromiseMs(): number {
-    return (this.#quick ?? this.#options).electionTimeoutMs;
+    return (this.#quick() ?? this.#options).electionTimeoutMs;
   }
 
   /** The promise that the leader's lease relies on, given the one that it would rely on without quick timing. */
   leasePromiseMs(otherwiseMs: number): number {
-    return this.#quick?.promiseMs ?? otherwiseMs;
+    return this.#quick()?.promiseMs ?? otherwiseMs;
   }
 
   /** Records that the leader was silent for `gapMs` although it was alive. */
@@ -66,7 +66,7 @@ export class Timing {
   /** The shortest silence of the leader after which this server starts an election. */
   electionTimeoutMs(now: Instant): number {
     const longestMs = this.#options.electionTimeoutMs;
-    const shortestMs = this.#quick?.electionTimeoutMs;
+    const shortestMs = this.#quick()?.electionTimeoutMs;
     if (shortestMs === undefined) return longestMs;
     const rangeMs = longestMs - shortestMs;
     const announcedMs = shortestMs + (rangeMs * (this.#step - 1)) / (maxTimeoutStep - 1);
@@ -84,7 +84,7 @@ export class Timing {
 
   /** How much longer than the promise a follower waits for a leader that has lost its connection. */
   reconnectMs(now: Instant): number {
-    const quick = this.#quick;
+    const quick = this.#quick();
     if (quick === undefined) return 0;
     return quick.promiseMs * (this.electionTimeoutMs(now) / quick.electionTimeoutMs - 1);
   }
