@@ -48,8 +48,9 @@ export function stateOf(live: Live): State {
 export function whyOutOfTouch({ conditions, problem, status }: Live): string | undefined {
   if (problem !== undefined) return 'The server does not answer.';
   if (status.stoppedBecause !== undefined) return 'This server has stopped.';
-  const hasLeader =
-    status.leader !== undefined && !conditions.some(({ name }) => name === 'no_leader');
+  // The leader sends nothing to a spare, so a spare never knows it.
+  const knowsLeader = status.leader !== undefined || status.role === 'spare';
+  const hasLeader = knowsLeader && !conditions.some(({ name }) => name === 'no_leader');
   return hasLeader ? undefined : 'This server cannot reach a leader.';
 }
 
