@@ -10,7 +10,7 @@ import { buildLoad, prepareTables, runLoad } from './load.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
-/** They run at the same time. No client pauses between its requests. */
+/** These loads run at the same time, and no client pauses between its requests. */
 const loads = [
   { workload: 'insert', connections: 256 },
   { workload: 'update', connections: 64 },

@@ -9,7 +9,7 @@ import { lastingPort, type ServerProcess } from './server-process.ts';
 import { numberSetting } from './settings.ts';
 import { until } from './until.ts';
 
-/** A fixed timing: a busy machine causes an election only when the leader gets no processor time for 3 seconds. */
+/** A fixed timing: a busy machine causes an election only when the leader gets no CPU time for 3 seconds. */
 export const LATENCY_MS = numberSetting('LATENCY_MS', 200);
 /** The election timeout with this latency. */
 export const ELECTION_TIMEOUT_MS = 15 * LATENCY_MS;

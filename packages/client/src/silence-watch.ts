@@ -69,7 +69,7 @@ async function leaveOldLeader(pool: ConnectionPool, servers: ServerList): Promis
     leader.close();
     pool.closeOthers(leader.address);
   } catch {
-    // Nobody leads yet.
+    // No leader has been elected yet; the next check asks again.
   }
 }
 
