@@ -12,7 +12,7 @@ import { padded, Writer, wordBytes } from './words.ts';
  *     for each database
  *       text filename
  *       u64 size of the image, a whole number of pages
- *       u64 size of the write-ahead log: 0 (older servers: see sql/snapshot-reader.ts)
+ *       u64 size of the write-ahead log: 0 (older servers: see replica/snapshot-reader.ts)
  *       the image
  */
 export const snapshotFormat = 1;

@@ -48,7 +48,7 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
     file: 'src/replica/proposals.ts',
     patches: [{ find: 'else this.#group.sendNow();', replace: 'else this.#group.goOn();' }],
     why: 'a write that was there before the handover is lost with it',
-    test: 'sql/group-commit.test.ts',
+    test: 'replica/group-commit.test.ts',
     fails: 'all transactions leave at once when a handover begins',
   },
   'an SQL thread sends all rows of a read that has moved': {
