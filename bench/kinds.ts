@@ -47,10 +47,12 @@ export function ourKind({ archive, profile, checkout, certificates }: OurOptions
     certificates,
     commandOf({ first, ...place }) {
       const flags = first === undefined ? [] : ['--join', first];
+      // With a delayed network, servers have addresses that are not of this machine.
+      const isRemote = !place.host.startsWith('127.');
+      if (isRemote && first === undefined) flags.push('--cluster', `${place.host}:${place.port}`);
       if (archive !== undefined) flags.push('--backup-to', archive);
       if (certificates !== undefined) flags.push(...tlsFlags(certificates));
-      // With a delayed network, servers have addresses that are not of this machine.
-      else if (!place.host.startsWith('127.')) flags.push('--insecure');
+      else if (isRemote) flags.push('--insecure');
       const command = daemonCommand({ ...place, flags });
       const program = checkout === undefined ? command.command : join(checkout, 'bin/dqlited');
       if (profile === undefined) return { ...command, command: program, environment };
