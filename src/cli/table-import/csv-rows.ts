@@ -12,6 +12,7 @@ import {
   widthOf,
 } from './csv-records.ts';
 import { LineAccount } from './line-account.ts';
+import { OddRows } from './odd-rows.ts';
 import type { SourceText } from './source-text.ts';
 import { badLine, SampleMisleads, shown, type TableOptions } from './table.ts';
 import { swallowedRows } from './tsv-quotes.ts';
@@ -115,6 +116,7 @@ class RowPass {
   /** Empty lines between rows mean that an empty line does not set a footer apart. */
   #gaps = 0;
   readonly #judge: FooterJudge;
+  readonly #oddRows: OddRows | undefined;
   /** The first skipped line that `--null ''` would load. */
   #firstNullLine: number | undefined;
   #firstBlankRow: number | undefined;
@@ -124,6 +126,7 @@ class RowPass {
   constructor(file: CsvRows) {
     this.#file = file;
     this.#judge = new FooterJudge(file.width);
+    this.#oddRows = file.header && new OddRows(file.header, file.width);
   }
 
   /** @throws Failure for a line that is neither a row nor a footer */
@@ -146,6 +149,7 @@ class RowPass {
     if (firstHeld === undefined) this.#warnOfTotal();
     else this.#skipFooter(firstHeld);
     this.#warnOfBlanks();
+    this.warnings.push(...(this.#oddRows?.warnings(account.rows) ?? []));
     account.skip('--skip-footer', layout.lines.last + 1, layout.lineCount ?? 0);
     yield this.#rows;
   }
@@ -215,6 +219,7 @@ class RowPass {
     if (record.lastLine > record.line) this.#checkSwallowing(record);
     if (this.#last !== undefined && record.line > this.#last.lastLine + 1) this.#gaps++;
     this.#judge.learn(record);
+    this.#oddRows?.learn(record);
     this.#last = record;
     this.#blankSince = undefined;
   }

@@ -105,7 +105,9 @@ export async function loadTable(
   }
   for (const line of load.table?.report() ?? []) say(terminal, line);
   const ignored =
-    inserted < read ? `; its triggers or conflict clauses have taken ${read - inserted} more` : '';
+    inserted < read
+      ? `; triggers or conflict clauses handled or ignored another ${counted(read - inserted, 'row')}`
+      : '';
   const removed =
     replaced > 0
       ? `; ON CONFLICT REPLACE removed ${counted(replaced, 'row')}, so the table grew by ${inserted - replaced}`

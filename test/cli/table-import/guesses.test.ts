@@ -433,6 +433,16 @@ t.test('IP addresses that are read as numbers get a warning', async (t) => {
   t.match(said, /may hold IP addresses.*2 values, first "192.168.100.200" in line 2/);
 });
 
+t.test('a repeated header and shifted cells are loaded with a warning', async (t) => {
+  t.match(await load('name,city\nAda,Oslo\nname,city\nBo,Rome\n'), {
+    said: /1 row loaded with the same cells as the header, first line 3.*loaded 3 rows/s,
+  });
+  t.match(await load('id,name,\n1,Ada,\n2,Doe, Bob\n3,Cy,\n'), {
+    said: /1 row loaded with a value beyond the last name of the header, first line 3/,
+  });
+  t.notMatch((await load('id,name,\n1,Ada,\n2,Bo,\n')).said, /loaded with/);
+});
+
 t.test('JSON keeps the order of its keys', async (t) => {
   const nested = '{"b":1,"10":[{"2":"a, \\"b\\": {","1":1.50}],"2":{},"isLosslessNumber":true}';
   const { names, rows } = await load(`{ "z" : ${nested.replace('[', ' [\n')}, "7": [], "1": "x" }`);
