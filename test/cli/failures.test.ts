@@ -14,6 +14,7 @@ import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { bufferedText } from '../support/buffered-text.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
+import { withTimerWaits } from '../support/timer-waits.ts';
 
 const executable = join(import.meta.dirname, '../../bin/dqlited');
 const TIMEOUT_MS = 300;
@@ -158,14 +159,13 @@ for (const [behaviour, answer] of Object.entries(behaviours)) {
 }
 
 async function failsWithOneLine(t: Test, args: readonly string[]): Promise<void> {
-  const startedAt = performance.now();
-  const { code, err } = await dqlited(args);
-  const tookMs = performance.now() - startedAt;
+  const { result, waitedMs } = await withTimerWaits(() => dqlited(args));
+  const { code, err } = result;
   const name = args.join(' ');
   t.equal(code, 1, `${name}: exit code`);
   t.match(err, /^dqlited: [^\n]+\n$/, name);
   t.notMatch(err, /bug/, name);
-  t.ok(tookMs < LONGEST_MS, `${name} took ${tookMs} ms`);
+  t.ok(waitedMs < LONGEST_MS, `${name} waited for ${waitedMs} ms`);
 }
 
 t.test('commands fail with one line when the data directory is damaged or a file', async (t) => {
