@@ -178,9 +178,10 @@ export class ArchiveWriter {
 
   async #applicant(): Promise<Applicant> {
     const { clock, source } = this.#deps;
-    const { knownAt, leads, others, role } = await source.read(0 as Index, 0);
+    const { knownAt, lacksSpace, leads, others, role } = await source.read(0 as Index, 0);
     const hasData = role !== undefined && role !== 'spare';
-    const canWrite = hasData && clock.now() - knownAt < staleMs;
+    const keepsUp = leads || !lacksSpace;
+    const canWrite = hasData && keepsUp && clock.now() - knownAt < staleMs;
     this.#lease.proof = this.#tenure()?.proof ?? this.#lease.proof;
     return { canWrite, leads, alone: others === 0 };
   }

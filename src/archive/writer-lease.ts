@@ -26,7 +26,7 @@ export interface Proof {
 
 /** What a server says about itself when it wants to write. */
 export interface Applicant {
-  /** The server has the data, and hears the leader. */
+  /** The server has the data, hears the leader, and takes its entries. */
   readonly canWrite: boolean;
   readonly leads: boolean;
   /** No other member has the data. */

@@ -149,7 +149,7 @@ const ownErrors = {
   diskFull: {
     wire: 13,
     message: 'no space left on the disks of the cluster',
-    doc: 'Too many voters are full to commit a write. Reads still work. Nothing was executed: make space (`dqlited cluster list` shows where).',
+    doc: 'Too many voters are full to commit a write. Reads still work, unless a new leader needs a full voter to catch up. Nothing was executed: make space (`dqlited cluster list` shows where).',
   },
   databaseFull: {
     wire: 13,

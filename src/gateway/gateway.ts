@@ -116,6 +116,7 @@ export class Gateway implements LeadershipListener {
 
   transition(): void {
     this.shared.leaderWatch.changed();
+    this.shared.readyQueue.changed();
   }
 
   /** @throws DqliteError `tooManyConnections` */

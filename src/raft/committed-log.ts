@@ -10,6 +10,8 @@ export interface CommittedRange {
   /** On a follower this is when the message has arrived that told it. -Infinity: no leader was heard yet. */
   readonly knownAt: Instant;
   readonly leads: boolean;
+  /** The disk of this server is full. As a follower it then stops taking entries. */
+  readonly lacksSpace: boolean;
   /** The role of this server. Undefined: it is no member. */
   readonly role: Role | undefined;
   /** How many other members hold the data. */
@@ -41,6 +43,7 @@ export function committedFrom(
     commitIndex: Math.max(commitIndex, leaderCommit) as Index,
     knownAt: knownAt(state, now),
     leads,
+    lacksSpace: core.lacksSpace,
     role: findServer(core, options.id)?.role,
     others: servers(core).filter(({ id, role }) => id !== options.id && role !== 'spare').length,
   };

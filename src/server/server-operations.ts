@@ -133,7 +133,10 @@ export class ServerOperations implements Operations {
     const { conditions = [] } = (await this.#recent.get()) ?? {};
     // This server knows best whether it has a leader now, and the overview may be old.
     const shared = conditions.filter(({ address, name }) => !address && name !== 'no_leader');
-    const hasLeader = health.checks.some(({ name, ok }) => name === 'leader' && ok);
+    // As in `status`, an elected server counts as the leader before it is ready to serve.
+    const hasLeader =
+      this.#modules.gateway.shared.machine.leadershipPending ||
+      health.checks.some(({ name, ok }) => name === 'leader' && ok);
     return new Set([
       ...[...own, ...shared].map(({ name }) => name),
       ...(hasLeader ? [] : ['no_leader']),

@@ -183,6 +183,7 @@ export class SimulatedMember implements LogSource {
       commitIndex: this.#commitIndex as Index,
       knownAt: this.#knownAt,
       leads: this.isLeader,
+      lacksSpace: false,
       role: 'voter',
       others: 2,
     };

@@ -70,8 +70,11 @@ export class TestCluster {
   }
 
   /** Starts one more server. It joins the cluster, unless it is the first one. */
-  async add(id = ++this.#lastId, more: readonly string[] = []): Promise<Node> {
-    const directory = join(this.#base, String(id));
+  async add(
+    id = ++this.#lastId,
+    more: readonly string[] = [],
+    directory = join(this.#base, String(id)),
+  ): Promise<Node> {
     const joining = this.nodes.length === 0 ? [] : ['--join', this.addresses.join(',')];
     const flags = [...this.#flags, ...joining, ...more];
     const port = await lastingPort();

@@ -171,7 +171,7 @@ export class Session implements MemoryHolder, Requester {
     return this.#database?.follows === true && this.#database.conditions.proven;
   }
 
-  /** Waits until this server may execute SQL for this session. @throws DqliteError `notLeader`, `stateMachineStopped` */
+  /** Waits until this server may execute SQL for this session. @throws DqliteError `notLeader`, `diskFull`, `stateMachineStopped` */
   *untilReady(): Steps {
     const { leaderWatch, machine, readyQueue } = this.shared;
     if (this.#database?.follows === true) return yield* this.#database.conditions.untilProven();

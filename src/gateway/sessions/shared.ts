@@ -88,7 +88,7 @@ export class Shared {
   readonly leaderProof: LeaderProof;
   readonly followerReads: FollowerReads;
   readonly leaderWatch: LeaderWatch;
-  readonly readyQueue = new ReadyQueue();
+  readonly readyQueue: ReadyQueue;
   readonly memoryQueue: MemoryQueue;
   readonly budget: MainThreadBudget;
   readonly statementCaches: StatementCaches;
@@ -106,6 +106,7 @@ export class Shared {
     this.cluster = deps.cluster;
     this.engine = deps.engine;
     this.clientMemory = deps.clientMemory;
+    this.readyQueue = new ReadyQueue(clock, () => deps.machine.refusesWrites);
     this.memoryQueue = new MemoryQueue(clock);
     this.sqlThreads = deps.sqlThreads;
     this.onSlowStatement = deps.onSlowStatement;

@@ -32,6 +32,8 @@ export function adviceFor(
   if (voters.filter(({ isWitness }) => !isWitness).length === 1 && voters.length > 2) {
     return ['the loss of the only server that is no witness stops the writes: add another'];
   }
+  // With enough voters, one of them has a full disk, and that condition has its own advice.
+  if (voters.length > 2) return [];
   return ['the loss of one server stops the writes: three voters survive it, so add servers'];
 }
 

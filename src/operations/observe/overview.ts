@@ -61,7 +61,12 @@ function conditionsOf(
   { address, hasSetAside, id }: MemberOverview,
   { expired, reports }: OverviewDependencies,
 ): Condition[] {
-  if (expired?.has(id)) return [expiredElsewhere(address)];
+  if (expired?.has(id)) {
+    // The members share their CA, so its expiry here explains the failed handshake there.
+    const known = [...reports.values()].flatMap((report) => report?.member?.conditions ?? []);
+    const ofCa = known.find(({ name }) => name === 'ca_expired');
+    return [ofCa === undefined ? expiredElsewhere(address) : { ...ofCa, address }];
+  }
   const reported = reports.get(id)?.member?.conditions;
   if (reported === undefined) return hasSetAside ? [dataSetAside(address)] : [];
   return reported.map((one) => ({ ...one, address }));
