@@ -1,5 +1,6 @@
 import { untilAborted } from '../../../packages/client/src/deadline.ts';
 import type { Dial } from '../../../packages/client/src/socket.ts';
+import { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
@@ -44,7 +45,12 @@ async function handOverLeadership(
   signal: AbortSignal,
 ): Promise<void> {
   try {
-    await untilAborted(consensus.transfer(undefined), signal);
+    const transfer = () => untilAborted(consensus.transfer(undefined), signal);
+    // The first choice may have hung a moment ago. By the retry its silence shows, and another voter is chosen.
+    await transfer().catch((error: unknown) => {
+      if (error instanceof DqliteError && error.code === 'transferFailed') return transfer();
+      throw error;
+    });
     await untilAborted(
       place.until(({ leader }) => leader !== undefined),
       signal,
