@@ -6,8 +6,8 @@ import { type BlobEncoding, SampleMisleads, shownValue } from './table.ts';
 import { Tally } from './tally.ts';
 
 /** Spreadsheets write booleans in the language of their user. */
-const trueWords = /^\s*(true|t|yes|y|on|wahr|ja|vrai|oui|verdadero|vero|waar)\s*$/i;
-const falseWords = /^\s*(false|f|no|n|off|falsch|nein|faux|non|falso|onwaar)\s*$/i;
+const trueWords = /^\s*(true|t|yes|y|on|wahr|ja|vrai|oui|verdadero|s[iíì]|vero|waar)\s*$/i;
+const falseWords = /^\s*(false|f|no|n|off|falsch|nein|faux|non|falso|onwaar|nee)\s*$/i;
 /** Numeric affinity strips the zeros from a code such as 007, and rounds a long number. */
 const changedByAffinity = /^0\d+$|^-?(?=[\d.]{20})\d+(?:\.\d+)?$/;
 

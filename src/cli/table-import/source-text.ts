@@ -1,6 +1,7 @@
 import { isAscii, isUtf8 } from 'node:buffer';
 import { UsageError } from '../../base/errors.ts';
 import { markedEncoding } from '../../base/text-file.ts';
+import { type ChunkDecoder, decoderFor, InvalidText } from '../../formats/text-decoders.ts';
 import type { SourceFile } from './source-file.ts';
 import { badLine, countOf } from './table.ts';
 
@@ -37,9 +38,8 @@ export class SourceText {
   constructor(file: SourceFile, encoding: string | undefined) {
     this.name = file.name;
     this.#file = file;
-    try {
-      this.#named = encoding === undefined ? undefined : new TextDecoder(encoding).encoding;
-    } catch {
+    this.#named = encoding === undefined ? undefined : decoderFor(encoding)?.encoding;
+    if (encoding !== undefined && this.#named === undefined) {
       throw new UsageError(
         `--encoding ${encoding} is unknown: name one like utf-8 or windows-1250`,
       );
@@ -48,14 +48,15 @@ export class SourceText {
 
   /** Reads the text from its beginning, without a byte order mark. */
   async *chunks(): AsyncGenerator<string> {
-    let decoder: Decoder | undefined;
+    let decoder: ChunkDecoder | undefined;
     let line = 1;
     const decoded = (bytes: Buffer | undefined): string => {
       try {
         return decoder?.decode(bytes) ?? '';
       } catch (error) {
-        if (!(error instanceof Undecodable)) throw error;
-        const cause = `the text is not in ${error.expected}: name its encoding with --encoding`;
+        if (!(error instanceof Undecodable || error instanceof InvalidText)) throw error;
+        const expected = error instanceof Undecodable ? error.expected : decoder?.encoding;
+        const cause = `the text is not in ${expected}: name its encoding with --encoding`;
         throw badLine(this.name, line + countOf(error.before, '\n'), cause);
       }
     };
@@ -81,7 +82,7 @@ export class SourceText {
     return { text, isWhole: true };
   }
 
-  #decoderFor(first: Buffer): Decoder {
+  #decoderFor(first: Buffer): ChunkDecoder {
     const start = first.toString('latin1', 0, 16);
     const advice = otherFormats.find(([magic]) => start.startsWith(magic))?.[1];
     if (advice !== undefined) throw new UsageError(`${this.name} is ${advice}`);
@@ -89,15 +90,9 @@ export class SourceText {
     if (encoding === 'utf-32') throw new UsageError(`${this.name} is in UTF-32: save it as UTF-8`);
     if (encoding === undefined || encoding === 'utf-8')
       return new Utf8Decoder(encoding === undefined);
-    if (encoding !== 'windows-1252') return standardDecoder(encoding);
+    if (encoding !== 'windows-1252') return decoderFor(encoding) as ChunkDecoder;
     return { encoding, decode: (bytes) => fromWindows(bytes?.toString('latin1') ?? '') };
   }
-}
-
-interface Decoder {
-  readonly encoding: string;
-  /** @param bytes undefined at the end of the file @throws Undecodable */
-  decode(bytes: Buffer | undefined): string;
 }
 
 class Undecodable extends Error {
@@ -113,7 +108,7 @@ class Undecodable extends Error {
 }
 
 /** Decodes UTF-8. Both encodings have ASCII in common, so it can turn to Windows-1252 at the first other byte. */
-class Utf8Decoder implements Decoder {
+class Utf8Decoder implements ChunkDecoder {
   encoding = 'utf-8';
   #mayTurn: boolean;
   /** The end of the last chunk, which may be half a character. */
@@ -156,21 +151,4 @@ function fromWindows(latin1: string): string {
   return latin1.replace(/[\x80-\x9f]/g, (byte) =>
     windowsCharacters.charAt(byte.charCodeAt(0) - 0x80),
   );
-}
-
-function standardDecoder(encoding: string): Decoder {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  return {
-    encoding,
-    decode(bytes) {
-      try {
-        return decoder.decode(bytes, { stream: bytes !== undefined });
-      } catch {
-        throw new Undecodable(
-          encoding,
-          new TextDecoder(encoding).decode(bytes).split('\ufffd', 1).join(),
-        );
-      }
-    },
-  };
 }

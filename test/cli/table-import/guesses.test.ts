@@ -443,6 +443,21 @@ t.test('a repeated header and shifted cells are loaded with a warning', async (t
   t.notMatch((await load('id,name,\n1,Ada,\n2,Bo,\n')).said, /loaded with/);
 });
 
+t.test('East Asian encodings and DOS code pages load exactly', async (t) => {
+  for (const [encoding, hex, text] of [
+    ['euc-kr', '8c63b9e698de', '똠방샾'],
+    ['cp949', '8c63b9e698de', '똠방샾'],
+    ['big5-hkscs', 'b260a4f496f5', '深水埗'],
+    ['cp850', '8182c7', 'üéÃ'],
+  ]) {
+    const bytes = Buffer.concat([Buffer.from('name\n'), Buffer.from(hex, 'hex')]);
+    t.equal(await rowsOf(bytes, { encoding }), text, encoding);
+  }
+  const damaged = Buffer.from('name\nx\n\xb9 \n', 'latin1');
+  t.match(await rowsOf(damaged, { encoding: 'euc-kr' }), /line 3: the text is not in euc-kr/);
+  t.match(await rowsOf('a\nb\n', { encoding: 'base64' }), /--encoding base64 is unknown/);
+});
+
 t.test('JSON keeps the order of its keys', async (t) => {
   const nested = '{"b":1,"10":[{"2":"a, \\"b\\": {","1":1.50}],"2":{},"isLosslessNumber":true}';
   const { names, rows } = await load(`{ "z" : ${nested.replace('[', ' [\n')}, "7": [], "1": "x" }`);

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
-import { TextDecoder } from 'node:util';
 import { markedEncoding } from '../../../base/text-file.ts';
+import { type ChunkDecoder, decoderFor } from '../../../formats/text-decoders.ts';
 import { characterStart, joined, PIECE_BYTES } from '../../../runtime/slices/long-bytes.ts';
 import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
@@ -71,18 +71,16 @@ function* converted(body: Buffer, charset: string, memory: HeldMemory): Work<Buf
   return yield* joined(pieces);
 }
 
-function decoderOf(charset: string): TextDecoder {
-  try {
-    return new TextDecoder(charset, { fatal: true });
-  } catch {
-    throw unsupported(`this server cannot read the charset ${charset.toUpperCase()}: send UTF-8`);
-  }
+function decoderOf(charset: string): ChunkDecoder {
+  const decoder = decoderFor(charset);
+  if (decoder !== undefined) return decoder;
+  throw unsupported(`this server cannot read the charset ${charset.toUpperCase()}: send UTF-8`);
 }
 
 /** @param piece undefined at the end of the text */
-function decoded(decoder: TextDecoder, piece: Buffer | undefined): string {
+function decoded(decoder: ChunkDecoder, piece: Buffer | undefined): string {
   try {
-    return decoder.decode(piece, { stream: piece !== undefined });
+    return decoder.decode(piece);
   } catch {
     throw malformed(`the body is no valid ${decoder.encoding.toUpperCase()}: send UTF-8`);
   }
