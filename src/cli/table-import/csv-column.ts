@@ -75,6 +75,7 @@ export class CsvColumn {
   readonly declared: DeclaredColumn | undefined;
   /** The first cell that is another number with each mark. */
   ambiguous: string | undefined;
+  #paddedAmbiguous: string | undefined;
   /** The first cell that is neither a number nor a code like 007. */
   #firstText: string | undefined;
   /** Of the cells that are not empty. */
@@ -137,7 +138,19 @@ export class CsvColumn {
       if (cell.includes(reading.notation.mark)) reading.fraction ??= cell;
       else if (other === undefined && !ipAddress.test(cell)) reading.grouped ??= cell;
     }
-    if (withPoint && withComma && withPoint.value !== withComma.value) this.ambiguous ??= cell;
+    if (withPoint && withComma && withPoint.value !== withComma.value) {
+      this.ambiguous ??= cell;
+      if (cell.endsWith('0')) this.#paddedAmbiguous ??= cell;
+    }
+  }
+
+  /**
+   * A cell like 2.500 beside one like 10. A program that pads decimals with zeros would have written
+   * 10.000, so the point may separate thousands.
+   */
+  get likelyThousands(): string | undefined {
+    const isOpen = this.hasNumbersWith('.') && this.hasNumbersWith(',');
+    return isOpen && this.#groupCounts.has(1) ? this.#paddedAmbiguous : undefined;
   }
 
   /** Whether a cell is a number if one is expected, even if it looks like a code. */

@@ -4,7 +4,7 @@ import { type CellReader, CsvColumn } from './csv-column.ts';
 import { describeDelimiter, detectLayout } from './csv-layout.ts';
 import { type CsvRecord, isFigure, readLines } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
-import { decimalMarkOf } from './decimal-mark.ts';
+import { decimalMarkOf, decimalMarkWarnings } from './decimal-mark.ts';
 import { DeclaredColumn } from './declared-column.ts';
 import {
   distinctNames,
@@ -94,6 +94,7 @@ export async function csvTable(
       ...(existing?.generatedWarnings(described.map(({ name }) => name)) ?? []),
       ...(existing ? [] : renameWarnings(names, newNames)),
       ...described.flatMap(({ name }, i) => columns[i]?.warnings(name) ?? []),
+      ...decimalMarkWarnings(columns, mark, options),
       ...pass.warnings,
       ...pass.account.report(),
     ],

@@ -57,3 +57,18 @@ export function decimalMarkOf(
     `has ${shown(doubtful)}${beside}, which may be a fraction or have a mark for thousands`,
   );
 }
+
+/** Warns if only the default made the point a decimal mark, although a column suggests thousands. */
+export function decimalMarkWarnings(
+  columns: readonly CsvColumn[],
+  mark: DecimalMark | undefined,
+  { decimal, thousands }: TableOptions,
+): string[] {
+  if (mark !== '.' || decimal !== undefined || thousands !== undefined) return [];
+  if (columns.some((column) => column.proofOf('.') !== undefined)) return [];
+  const cell = columns.map(({ likelyThousands }) => likelyThousands).find(Boolean);
+  if (cell === undefined) return [];
+  return [
+    `${shown(cell)} was read with a decimal point, although it stands beside whole numbers (if points separate thousands, add --thousands .)`,
+  ];
+}

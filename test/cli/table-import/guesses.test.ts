@@ -458,6 +458,15 @@ t.test('East Asian encodings and DOS code pages load exactly', async (t) => {
   t.match(await rowsOf('a\nb\n', { encoding: 'base64' }), /--encoding base64 is unknown/);
 });
 
+t.test('a point that may separate thousands gets a warning beside whole numbers', async (t) => {
+  const text = 'sku\tcount\nA\t10\nB\t2.500\n';
+  t.match((await load(text)).said, /"2.500" was read with a decimal point.*--thousands \./);
+  t.equal(await rowsOf(text, { thousands: '.' }), 'A|10 / B|2500');
+  for (const other of ['n\n10.000\n2.500\n', 'n\n10\n2.125\n', 'n,m\n10,0.5\n2.500,1\n']) {
+    t.notMatch((await load(other)).said, /--thousands/, other);
+  }
+});
+
 t.test('JSON keeps the order of its keys', async (t) => {
   const nested = '{"b":1,"10":[{"2":"a, \\"b\\": {","1":1.50}],"2":{},"isLosslessNumber":true}';
   const { names, rows } = await load(`{ "z" : ${nested.replace('[', ' [\n')}, "7": [], "1": "x" }`);
