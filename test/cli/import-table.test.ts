@@ -232,7 +232,7 @@ t.test(
     });
     t.match(await load('a\n1\n1\n', [], 'CREATE TABLE t(a UNIQUE ON CONFLICT IGNORE)'), {
       code: 0,
-      err: /loaded 1 row into t; .* 1 more/,
+      err: /loaded 1 row into t; .* another 1 row/,
     });
   },
 );
