@@ -13,6 +13,11 @@ export function adviceFor(
 ): string[] {
   if (waitsBecause !== undefined) return [`this server waits for its cluster: ${waitsBecause}`];
   const { leader, members, survives } = overview;
+  if (members.length === 0) {
+    return [
+      'this server has not received the list of members yet: run `dqlited status` on another member',
+    ];
+  }
   const voters = members.filter(({ role }) => role === 'voter');
   const isDown = (member: MemberOverview): boolean => !member.answers && !mayRun(member);
   const missing = voters.filter(isDown);

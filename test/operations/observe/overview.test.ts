@@ -140,3 +140,17 @@ for (const { name, reports, logs = [], empty = [], survives, advice } of cases) 
     t.end();
   });
 }
+
+t.test('a server that knows no members yet does not advise a recovery', (t) => {
+  const { advice } = overviewOf({
+    cluster: 'c',
+    servers: [],
+    reports: new Map(),
+    empty: new Set(),
+    logs: [],
+    waitsBecause: undefined,
+  });
+  t.match(advice, [/run `dqlited status` on another member/]);
+  t.notMatch(advice.join(), /recover/);
+  t.end();
+});
