@@ -1,10 +1,21 @@
 /**
- * Different live queries on a follower, beside 1000 writes a second on three servers. Each query shows the newest rows of one room, and each
- * write goes to a random room of 1000. The round without queries is the control.
+ * Measures live queries on a follower of three servers.
  *
  *   node --import=tsx bench/live-queries.ts [SECONDS] [QUERIES,QUERIES…]
+ *
+ * Different small queries beside 1000 writes a second. Each query shows the newest rows of one room, and each write goes to a random room
+ * of 1000. The round without queries is the control.
+ *
+ *   node --import=tsx bench/live-queries.ts large
+ *
+ * Results of 1 MB: the bytes that a one-row write sends to 100 subscribers, and how quickly other clients are answered while 1000
+ * different queries start. Needs curl.
  */
+import { execFile } from 'node:child_process';
+import { createConnection } from 'node:net';
 import { tmpdir } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { connect, type Database } from '../packages/client/src/index.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { metricOf } from '../test/support/subscriber.ts';
@@ -27,6 +38,15 @@ try {
   const leader = await cluster.leader();
   const follower = cluster.servers.find(({ address }) => address !== leader) as ServerProcess;
   const writer = await connect({ servers: [leader], database: 'chat', connections: 64 });
+  const report = seconds === 'large' ? largeResults : smallResults;
+  process.stdout.write(`${(await report(writer, follower)).join('\n')}\n`);
+  writer.close();
+} finally {
+  await cluster.stop();
+  await surroundings.close();
+}
+
+async function smallResults(writer: Database, follower: ServerProcess): Promise<string[]> {
   await writer.exec(`
     CREATE TABLE messages (room, id, sent, text, PRIMARY KEY (room, id)) WITHOUT ROWID;
     WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < ${ROWS})
@@ -36,11 +56,7 @@ try {
     '|---|---|---|---|---|---|---|',
   ];
   for (const count of counts.split(',')) rows.push(await measure(Number(count), writer, follower));
-  process.stdout.write(`${rows.join('\n')}\n`);
-  writer.close();
-} finally {
-  await cluster.stop();
-  await surroundings.close();
+  return rows;
 }
 
 /** A row of the table. Processor time and memory are those of the follower. @throws when a query lacks the last write of its room */
@@ -97,4 +113,86 @@ function write(writer: Database, forMs: number): Promise<number> {
     SELECT ?1, max(id) + 1, ?2, hex(randomblob(25)) FROM messages WHERE room = ?1`);
   const room = (): number => Math.floor(Math.random() * ROOMS);
   return writeEvenly(() => insert.exec([room(), performance.now()]), forMs);
+}
+
+async function largeResults(writer: Database, follower: ServerProcess): Promise<string[]> {
+  await writer.exec(`CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
+    INSERT INTO t SELECT value, 0, hex(randomblob(45)) FROM generate_series(1, 10000)`);
+  return [await measurePatch(writer, follower), ...(await measureFlood(follower))];
+}
+
+async function measurePatch(writer: Database, { address }: ServerProcess): Promise<string> {
+  const clients = Array.from({ length: 100 }, () => subscribe(address, 'SELECT * FROM t'));
+  const bytesAfter = async (lines: number): Promise<number> => {
+    await until(
+      () => clients.every(({ counts }) => counts.results >= lines),
+      () => `${lines} results`,
+    );
+    return clients.reduce((sum, { socket }) => sum + socket.bytesRead, 0);
+  };
+  const first = await bytesAfter(1);
+  await writer.exec('UPDATE t SET n = 1 WHERE id = 5000');
+  const patches = (await bytesAfter(2)) - first;
+  for (const { socket } of clients) socket.destroy();
+  return `100 subscribers: ${first} bytes for the first result, ${patches} for a one-row write (goal: below 100000)`;
+}
+
+async function measureFlood(server: ServerProcess): Promise<string[]> {
+  const { address } = server;
+  const startedAt = performance.now();
+  const resident = watchMemory([() => server.residentBytes()]);
+  const clients: ReturnType<typeof subscribe>[] = [];
+  const isDone = (): boolean =>
+    clients.length > 0 &&
+    clients.every(({ counts, socket }) => counts.results > 0 || socket.closed);
+  const probe = async (name: string, ...args: string[]): Promise<string> => {
+    const timesMs: number[] = [];
+    for (; !isDone(); await pause(50)) timesMs.push(await curlMs(...args));
+    timesMs.sort((a, b) => a - b);
+    const [median, worst] = [timesMs[timesMs.length >> 1], timesMs.at(-1)];
+    return `${name}: median ${median} ms, worst ${worst} ms of ${timesMs.length} (goal: within 250 ms)`;
+  };
+  const probes = Promise.all([
+    probe('/livez', `http://${address}/livez`),
+    probe('SELECT 1', '-d', 'SELECT 1', `http://${address}/chat`),
+  ]);
+  for (let i = 1; i <= 1000; i++) clients.push(subscribe(address, `SELECT * FROM t WHERE ${i}`));
+  let heldBytes = 0;
+  for (; !isDone(); await pause(500)) {
+    heldBytes = Math.max(heldBytes, await metricOf(address, 'dqlited_live_query_memory_bytes'));
+  }
+  const tookSeconds = Math.round((performance.now() - startedAt) / 1000);
+  const answers = await probes;
+  const served = clients.filter(({ counts }) => counts.results > 0).length;
+  for (const { socket } of clients) socket.destroy();
+  const [held, peak] = [heldBytes, resident()[0] ?? 0].map((bytes) =>
+    Math.round(bytes / 1024 ** 2),
+  );
+  return [
+    `1000 different queries: ${served} served in ${tookSeconds} s; at most ${held} MiB of results, ${peak} MiB resident`,
+    ...answers,
+  ];
+}
+
+/** A subscriber that only counts its results, so that it takes little of the CPUs. */
+function subscribe(address: string, sql: string) {
+  const { hostname, port } = new URL(`http://${address}`);
+  const socket = createConnection(Number(port), hostname);
+  const counts = { results: 0 };
+  socket.write(
+    `POST /chat/live?format=patch HTTP/1.0\r\ncontent-length: ${sql.length}\r\n\r\n${sql}`,
+  );
+  let tail = '';
+  socket.on('data', (bytes: Buffer) => {
+    tail = (tail + bytes.subarray(-3)).slice(-3);
+    if (tail === ']}\n') counts.results++;
+  });
+  return { counts, socket };
+}
+
+/** The time of a request on a new connection. curl measures it, because this process is busy with the subscribers. */
+async function curlMs(...args: string[]): Promise<number> {
+  const flags = ['-sf', '--noproxy', '*', '-o', '/dev/null', '-w', '%{time_total}'];
+  const { stdout } = await promisify(execFile)('curl', [...flags, ...args]);
+  return Math.round(1000 * Number(stdout));
 }

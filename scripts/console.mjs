@@ -83,6 +83,7 @@ function stateOf(root) {
   const sources = join(root, 'packages/console/src');
   const files = readdirSync(sources, { recursive: true }).map((name) => join(sources, name));
   const others = [
+    'src/base/row-patch.ts',
     'src/operations/observe/load-rates.ts',
     'package-lock.json',
     'scripts/console.mjs',

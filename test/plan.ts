@@ -63,6 +63,7 @@ const longFiles = [
   'server/statement-limits',
   'feed/feed',
   'live/live-queries',
+  'live/limits',
   'client/shared-reads',
   'client/conflicts',
   'compat/golden-replay',

@@ -72,7 +72,7 @@ const imports = {
   sessions: 'protocol gateway/ports gateway client formats runtime/slices',
   live: 'protocol vfs replica gateway/ports gateway/sessions sessions formats runtime/slices operations/observe',
   'frontends/http':
-    'sqlite-file feed sql live sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access operations/metrics',
+    'sqlite-file feed sql live sessions runtime/slices protocol gateway/ports gateway/sessions gateway client admin formats security/certificates operations/settings operations/observe frontends/dqlite security/access security/tls operations/metrics',
   kysely: '',
   'operations/backup':
     'protocol threads native vfs replica archive runtime/process operations/observe cluster/raft-thread',

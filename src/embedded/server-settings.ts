@@ -338,6 +338,18 @@ export interface ServerSettings {
    */
   readonly liveInterval?: number | string;
   /**
+   * Largest number of live queries that run at the same time; the others wait for their turn.
+   * Only a quarter of them may have a large result or take long, so that small queries stay prompt.
+   * Default: `32`
+   */
+  readonly maxLiveRuns?: number;
+  /**
+   * Memory for the results of all live queries together.
+   * When it is used up, the server evicts results that it has already sent. If that is not enough, a query ends with BUSY. One result may take 7/16 of it.
+   * Default: `256MiB`
+   */
+  readonly maxLiveMemory?: number | string;
+  /**
    * TLS handshakes a second with the clients of one address that show no accepted certificate.
    * Further ones wait. Raise it when many clients with passwords come through one proxy, with a connection for each request.
    * Default: `64`

@@ -2,15 +2,23 @@ import { createHash } from 'node:crypto';
 import type { Shared } from '../gateway/sessions/shared.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { ClusterContact } from './cluster-contact.ts';
+import { LiveMemory } from './live-memory.ts';
 import { LiveQuery, type LiveQueryDependencies, type LiveSelect } from './live-query.ts';
+import { Pacer } from './pacer.ts';
 import { PageWatch } from './page-watch.ts';
 import { QueryRunner, type QueryRunnerDependencies } from './query-runner.ts';
-import { RunQueue } from './run-queue.ts';
+import { type RunCounts, RunQueue } from './run-queue.ts';
 
 /** The dependencies of `LiveQueries`. */
 export interface LiveQueriesDependencies
   extends QueryRunnerDependencies,
-    Pick<LiveQueryDependencies, 'checkSize' | 'counts' | 'intervalMs'> {
+    Pick<LiveQueryDependencies, 'checkSize' | 'intervalMs'> {
+  /** The counters and gauges for the metrics. */
+  readonly counts: RunCounts & { runs: number; memoryBytes: number };
+  /** The value of --max-live-memory. */
+  readonly maxMemoryBytes: number;
+  /** The value of --max-live-runs. */
+  readonly maxRuns: number;
   readonly shared: Shared;
 }
 
@@ -28,15 +36,17 @@ export class LiveQueries {
   #unsubscribe: (() => void) | undefined;
 
   constructor(deps: LiveQueriesDependencies) {
-    const { checkSize, counts, intervalMs, shared } = deps;
+    const { checkSize, counts, intervalMs, maxMemoryBytes, maxRuns, shared } = deps;
+    const pacer = new Pacer();
     this.#shared = shared;
     this.#deps = {
       checkSize,
-      clientMemory: shared.clientMemory,
       contact: new ClusterContact(shared),
       counts,
       intervalMs,
-      queue: new RunQueue(),
+      memory: new LiveMemory(maxMemoryBytes, counts),
+      pacer,
+      queue: new RunQueue(maxRuns, pacer, counts),
       runner: new QueryRunner(deps),
     };
   }

@@ -1,25 +1,35 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { DqliteError, errorTable } from '../base/errors.ts';
 import type { Identity } from '../gateway/ports/access.ts';
-import {
-  type ClientMemory,
-  type MemoryHolder,
-  MemoryShare,
-} from '../gateway/sessions/client-memory.ts';
+import { isRefusal } from '../sessions/outcomes.ts';
+import type { RowsReader } from '../sessions/wire-session.ts';
 import { type ClusterContact, DOUBT_MS } from './cluster-contact.ts';
+import { type LiveMemory, LiveMemoryFull, LiveShare, largestShareBytes } from './live-memory.ts';
+import type { Pacer } from './pacer.ts';
 import type { Mark, PageWatch, ReadPages } from './page-watch.ts';
 import type { QueryRunner, Select } from './query-runner.ts';
-import { type LiveFormat, type Result, ResultLine } from './result-line.ts';
-import type { RunQueue } from './run-queue.ts';
+import { type Recipient, ResultCache, type Update } from './result-cache.ts';
+import { type ResultFormat, ResultLine } from './result-line.ts';
+import type { RunQueue, Slot } from './run-queue.ts';
 
 /** What a client subscribes to. */
 export interface LiveSelect extends Select {
-  readonly format: LiveFormat;
+  readonly format: ResultFormat;
+}
+
+/** One client of a live query. */
+export interface LiveClient {
+  readonly identity: Identity;
+  /** The client wants `format=patch`. The format of the query must then be `typed`. */
+  readonly takesPatches: boolean;
+  /** Aborted when the client has left. */
+  readonly left: AbortSignal;
+  /** Resolves when the line is no longer needed, and there is room for the next one. */
+  send(line: Buffer): Promise<void>;
 }
 
 /** The dependencies of `LiveQuery`. */
 export interface LiveQueryDependencies {
-  readonly clientMemory: ClientMemory;
   readonly contact: ClusterContact;
   /** Counts the runs, for the metrics. */
   readonly counts: { runs: number };
@@ -27,56 +37,81 @@ export interface LiveQueryDependencies {
   readonly intervalMs: number;
   /** @throws when a result may not have so many bytes */
   readonly checkSize: (bytes: number) => void;
+  readonly memory: LiveMemory;
+  readonly pacer: Pacer;
   readonly queue: RunQueue;
   readonly runner: QueryRunner;
 }
 
+/** A result is in memory twice while its pieces are joined. */
+const COPIES_WHILE_RUNNING = 2;
+
+/** The largest result that a query can produce under this value of --max-live-memory. */
+export function largestResultBytes(maxMemoryBytes: number): number {
+  return Math.floor(largestShareBytes(maxMemoryBytes) / COPIES_WHILE_RUNNING);
+}
+
 /** A server that cannot run a query itself does not see its pages, and asks the leader again after this time. */
 const POLL_MS = 250;
+
+/** A run is heavy when its result grows beyond this size, or when it takes longer than this. */
+const HEAVY_BYTES = 64 * 1024;
+const HEAVY_MS = 1000;
 
 /** Table-valued functions that show the size of a database. */
 const sizeFunctions = /pragma_(page|freelist)_count|dbstat|dbpage/i;
 
 const accessWires: readonly number[] = [errorTable.mayNotOpen.wire, errorTable.mayOnlyRead.wire];
 
-/** One client of a live query. */
-class Subscriber {
+/** Tells when a query has to run next: after the rest, and not before `changed` has resolved. */
+interface NextRun {
+  readonly changed?: Promise<void>;
+  readonly restMs: number;
+}
+
+/** The state of one client. */
+class Subscriber implements Recipient {
   readonly identity: Identity;
+  readonly takesPatches: boolean;
+  digest: string | undefined;
   /** The first run whose result is new enough for this client. */
   firstRun = Number.POSITIVE_INFINITY;
   failure: { readonly error: unknown } | undefined;
   wake: (() => void) | undefined;
 
-  constructor(identity: Identity) {
+  constructor({ identity, takesPatches }: LiveClient) {
     this.identity = identity;
+    this.takesPatches = takesPatches;
   }
 }
 
 /** One query, which runs again when its pages have changed, and all clients that get its results. */
-export class LiveQuery implements MemoryHolder {
-  readonly memory: MemoryShare;
+export class LiveQuery {
   /** Aborted when the last client has left, or the query has failed. */
   readonly ended: AbortSignal;
   readonly #select: LiveSelect;
   readonly #watch: PageWatch;
   readonly #deps: LiveQueryDependencies;
   readonly #subscribers = new Set<Subscriber>();
+  readonly #cache: ResultCache;
   readonly #ending = new AbortController();
   /** How many runs have begun. */
   #runs = 0;
   /** Settles at the end of the last run that has begun. */
   #running: Promise<unknown> = Promise.resolve();
-  #latest: (Result & { readonly run: number; readonly at: number }) | undefined;
-  /** No page of the latest result is known to have changed. */
-  #isWatched = false;
+  /** Stops the run that is under way. */
+  #stopRun: AbortController | undefined;
+  #latest: { readonly digest: string; readonly run: number; readonly at: number } | undefined;
+  #isHeavy = false;
+  /** Is set while no page of the latest result is known to have changed. Calling it makes the query run again. */
+  #invalidate: (() => void) | undefined;
 
   constructor(select: LiveSelect, watch: PageWatch, deps: LiveQueryDependencies) {
     this.#select = select;
     this.#watch = watch;
     this.#deps = deps;
+    this.#cache = new ResultCache(deps.memory, deps.pacer, this.#subscribers);
     this.ended = this.#ending.signal;
-    this.memory = new MemoryShare(deps.clientMemory);
-    deps.clientMemory.add(this);
     this.#keepCurrent().catch((error: unknown) => this.#end({ error }));
   }
 
@@ -87,24 +122,23 @@ export class LiveQuery implements MemoryHolder {
   }
 
   /**
-   * Gives `send` the present result, and then each other one, until `left` is aborted. Results that come while `send` waits are left
-   * out, except for the last one.
-   * @throws what the query or `send` throws
+   * Sends the client the present result, and then each other one, until it has left. A slow client
+   * may miss results, but never the last one.
+   * @throws what the query or `send` throws, or LiveMemoryFull
    */
-  async follow(identity: Identity, left: AbortSignal, send: (line: Buffer) => Promise<void>) {
-    const subscriber = new Subscriber(identity);
+  async follow(client: LiveClient): Promise<void> {
+    const { left } = client;
+    const subscriber = new Subscriber(client);
     const wake = (): void => subscriber.wake?.();
-    let sentDigest: string | undefined;
     left.addEventListener('abort', wake);
     this.#subscribers.add(subscriber);
     try {
       void this.#admit(subscriber);
       while (!left.aborted) {
-        const latest = this.#latest;
-        if (latest && latest.run >= subscriber.firstRun && latest.digest !== sentDigest) {
-          sentDigest = latest.digest;
-          await send(latest.line);
-        } else if (subscriber.failure !== undefined) throw subscriber.failure.error;
+        // A suspended function keeps its variables alive, so no line may be held in one here.
+        const sending = this.#sendNext(subscriber, client);
+        if (sending !== undefined) await sending;
+        else if (subscriber.failure !== undefined) throw subscriber.failure.error;
         else {
           await new Promise<void>((resolve) => {
             subscriber.wake = resolve;
@@ -117,9 +151,20 @@ export class LiveQuery implements MemoryHolder {
     }
   }
 
-  giveWay(): void {
-    this.#latest = undefined;
-    this.#end({ error: DqliteError.of('clientMemoryFull') });
+  /** Returns undefined if there is nothing to send at present. */
+  #sendNext(subscriber: Subscriber, client: LiveClient): Promise<void> | undefined {
+    const latest = this.#latest;
+    if (latest === undefined || latest.run < subscriber.firstRun) return undefined;
+    if (latest.digest === subscriber.digest) return undefined;
+    const update = this.#cache.nextFor(subscriber);
+    if (update === undefined) {
+      this.#invalidate?.();
+      return undefined;
+    }
+    const { digest, line, share } = update;
+    subscriber.digest = digest;
+    share.retain();
+    return client.send(line).finally(() => share.release());
   }
 
   /** A new client may have written, or seen a result on another server, just before. Its first result must not be older. */
@@ -133,7 +178,7 @@ export class LiveQuery implements MemoryHolder {
     }
     await this.#running;
     await this.#watch.look();
-    if (!this.#isWatched) return;
+    if (this.#invalidate === undefined) return;
     subscriber.firstRun = runs;
     subscriber.wake?.();
   }
@@ -141,45 +186,84 @@ export class LiveQuery implements MemoryHolder {
   async #keepCurrent(): Promise<void> {
     const { intervalMs, queue } = this.#deps;
     while (!this.ended.aborted) {
-      const { changed, restMs } = await queue.add(() => {
-        const running = this.#run();
-        this.#running = running.catch(() => {});
-        return running;
-      });
-      await pause(Math.max(intervalMs, restMs), undefined, { ref: false });
-      await changed;
+      // A flood of new queries must delay neither those that are being served, nor other databases.
+      const group = `${this.#latest === undefined ? 'new' : 'served'} ${this.#select.database}`;
+      const slot = await queue.take({ group, isHeavy: this.#isHeavy, signal: this.ended });
+      const running = this.#runIn(slot).finally(() => slot.release());
+      this.#running = running.catch(() => {});
+      const next = await running;
+      if (next === undefined) continue;
+      await pause(Math.max(intervalMs, next.restMs), undefined, { ref: false });
+      await next.changed;
     }
   }
 
-  /** Runs the query, and tells the clients. `changed` resolves when the result may be another one. */
-  async #run(): Promise<{ changed?: Promise<void>; restMs: number }> {
-    if (this.ended.aborted) return { restMs: 0 };
-    const { checkSize, counts, runner } = this.#deps;
+  /** Returns undefined if the run was given up, because it is heavy and has to wait for its turn. */
+  async #runIn(slot: Slot): Promise<NextRun | undefined> {
+    if (this.ended.aborted) return undefined;
+    const stop = new AbortController();
+    const onHeavy = (): void => {
+      this.#isHeavy = true;
+      if (!slot.becomeHeavy()) stop.abort();
+    };
+    const timer = setTimeout(onHeavy, HEAVY_MS).unref();
+    this.#isHeavy = false;
+    this.#stopRun = stop;
+    try {
+      return await this.#run(stop.signal, onHeavy);
+    } catch (error) {
+      // Otherwise the queued queries would wait for a leader one after the other.
+      if (isRefusal(error)) this.#deps.queue.failWaiting(error);
+      else if (stop.signal.aborted) return undefined;
+      throw error;
+    } finally {
+      clearTimeout(timer);
+      this.#stopRun = undefined;
+    }
+  }
+
+  /** Runs the query, and tells the clients. */
+  async #run(stop: AbortSignal, onHeavy: () => void): Promise<NextRun> {
+    const { checkSize, counts, memory, pacer, runner } = this.#deps;
     const run = ++this.#runs;
     counts.runs++;
     const startedAt = performance.now();
     const mark = this.#watch.mark();
-    const line = new ResultLine(this.#select.format, (bytes) => {
-      checkSize(bytes);
-      this.#hold(bytes);
-    });
-    const pages = await runner.here(this.#select, line, this.ended);
-    if (pages === undefined && !(await this.#runAnywhere(line))) return { restMs: 0 };
-    this.#latest = { ...(await line.end()), run, at: performance.now() };
-    this.#hold(0);
-    for (const { wake } of this.#subscribers) wake?.();
-    if (pages === undefined) return { restMs: POLL_MS };
-    // A long query rests for as long as it has run.
-    return { changed: this.#untilChanged(mark, pages), restMs: performance.now() - startedAt };
+    const share = new LiveShare(memory);
+    let patch: Update | undefined;
+    try {
+      const line = new ResultLine(this.#select.format, pacer, (bytes) => {
+        checkSize(bytes);
+        if (bytes > HEAVY_BYTES) onHeavy();
+        stop.throwIfAborted();
+        if (!share.resize(COPIES_WHILE_RUNNING * bytes)) throw new LiveMemoryFull();
+      });
+      const pages = await runner.here(this.#select, line, stop);
+      if (pages === undefined && !(await this.#runAnywhere(line, stop))) return { restMs: 0 };
+      const result = await line.end();
+      share.resize(result.line.length);
+      patch = await this.#cache.patchTo(result);
+      this.ended.throwIfAborted();
+      this.#cache.put({ ...result, share }, patch);
+      this.#latest = { digest: result.digest, run, at: performance.now() };
+      for (const { wake } of this.#subscribers) wake?.();
+      if (pages === undefined) return { restMs: POLL_MS };
+      // A long query rests for as long as it has run.
+      return { changed: this.#untilChanged(mark, pages), restMs: performance.now() - startedAt };
+    } finally {
+      share.release();
+      patch?.share.release();
+    }
   }
 
   /** The leader runs the query for one of the clients. False: it has refused that client, and may take the next one. */
-  async #runAnywhere(line: ResultLine): Promise<boolean> {
+  async #runAnywhere(reader: RowsReader, stop: AbortSignal): Promise<boolean> {
     const [subscriber] = this.#subscribers;
-    if (subscriber === undefined || this.ended.aborted) return false;
+    stop.throwIfAborted();
+    if (subscriber === undefined) return false;
     try {
-      line.restart();
-      await this.#deps.runner.anywhere(this.#select, subscriber.identity, line, this.ended);
+      reader.restart();
+      await this.#deps.runner.anywhere(this.#select, subscriber.identity, reader, stop);
       return true;
     } catch (error) {
       if (!(error instanceof DqliteError && accessWires.includes(error.wire))) throw error;
@@ -191,36 +275,31 @@ export class LiveQuery implements MemoryHolder {
   }
 
   #untilChanged(mark: Mark, pages: ReadPages): Promise<void> {
-    if (this.ended.aborted) return Promise.resolve();
     return new Promise((resolve) => {
       const onChange = (): void => {
-        this.#isWatched = false;
+        this.#invalidate = undefined;
         this.#watch.delete(dependency);
-        this.ended.removeEventListener('abort', onChange);
         resolve();
       };
       const dependency = { mark, pages, readsSize: sizeFunctions.test(this.#select.sql), onChange };
-      this.#isWatched = true;
-      this.ended.addEventListener('abort', onChange);
+      this.#invalidate = onChange;
       this.#watch.add(dependency);
     });
   }
 
-  /** Counts the latest result, and `bytes` of the next one. */
-  #hold(bytes: number): void {
-    if (!this.ended.aborted) this.memory.hold((this.#latest?.line.length ?? 0) + bytes);
-  }
-
   #remove(subscriber: Subscriber): void {
     this.#subscribers.delete(subscriber);
-    if (this.#subscribers.size === 0) this.#end(undefined);
+    if (this.#subscribers.size > 0) return;
+    this.#end(undefined);
+    // The result outlives a failure, because slow clients still get it before the error.
+    this.#cache.evict();
   }
 
   #end(failure: Subscriber['failure']): void {
     if (this.ended.aborted) return;
-    this.memory.hold(0);
-    this.#deps.clientMemory.delete(this);
     this.#ending.abort();
+    this.#stopRun?.abort();
+    this.#invalidate?.();
     for (const subscriber of this.#subscribers) {
       subscriber.failure = failure;
       subscriber.wake?.();

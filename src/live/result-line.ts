@@ -4,25 +4,29 @@ import { distinctNames } from '../formats/distinct-names.ts';
 import { enclosed, joined, PIECE_LENGTH, type Text } from '../formats/long-text.ts';
 import type { Value } from '../protocol/values.ts';
 import { joined as joinedBytes } from '../runtime/slices/long-bytes.ts';
-import { giveWay, inSlices, STEP_WORK } from '../runtime/slices/time-slice.ts';
 import type { Rows, RowsReader } from '../sessions/wire-session.ts';
+import type { Pacer } from './pacer.ts';
 
 /**
  * `json`: an object for each row. `arrays`: the names in `columns`, and an array for each row. `typed`: the same with the declared `types`,
  * and with `{"base64":…}` for a blob, which otherwise looks like a text.
  */
-export const liveFormats = ['json', 'arrays', 'typed'] as const;
-export type LiveFormat = (typeof liveFormats)[number];
+export const resultFormats = ['json', 'arrays', 'typed'] as const;
+export type ResultFormat = (typeof resultFormats)[number];
 
 /** The result of a query as JSON without a line feed. Results are equal when their digests are. */
 export interface Result {
   readonly line: Buffer;
   readonly digest: string;
+  readonly rowCount: number;
+  /** The offset of the first row in `line`. */
+  readonly rowsStart: number;
 }
 
 /** Makes a `Result` of the rows of one run. */
 export class ResultLine implements RowsReader {
-  readonly #format: LiveFormat;
+  readonly #format: ResultFormat;
+  readonly #pacer: Pacer;
   readonly #onSize: (bytes: number) => void;
   #pieces: Buffer[] = [];
   #bytes = 0;
@@ -32,10 +36,12 @@ export class ResultLine implements RowsReader {
   /** What stands before each value of a row. Undefined: no batch has come. */
   #keys: readonly string[] | undefined;
   #rowCount = 0;
+  #rowsStart = 0;
 
   /** @param onSize hears how the line grows, and throws when it is too long */
-  constructor(format: LiveFormat, onSize: (bytes: number) => void) {
+  constructor(format: ResultFormat, pacer: Pacer, onSize: (bytes: number) => void) {
     this.#format = format;
+    this.#pacer = pacer;
     this.#onSize = onSize;
   }
 
@@ -64,7 +70,10 @@ export class ResultLine implements RowsReader {
   async end(): Promise<Result> {
     this.#tail += ']}';
     this.#flush();
-    return { line: await inSlices(joinedBytes(this.#pieces)), digest: this.#hash.digest('base64') };
+    const line = await this.#pacer.finish(joinedBytes(this.#pieces));
+    this.#pieces = [];
+    const digest = this.#hash.digest('base64');
+    return { line, digest, rowCount: this.#rowCount, rowsStart: this.#rowsStart };
   }
 
   async #begin(columns: Rows['columns']): Promise<readonly string[]> {
@@ -77,6 +86,7 @@ export class ResultLine implements RowsReader {
       this.#format === 'typed' ? list('types', types) : '',
     ];
     await this.#write(enclosed('{', joined(members, ''), '"rows":['));
+    this.#rowsStart = this.#bytes + Buffer.byteLength(this.#tail);
     const named = this.#format === 'json' ? distinctNames(names) : [];
     this.#keys = named.map((name) => `${[...jsonString(name)].join('')}:`);
     return this.#keys;
@@ -90,8 +100,9 @@ export class ResultLine implements RowsReader {
   #write(text: Text): Promise<void> | undefined {
     if (typeof text !== 'string') return this.#writePieces(text);
     this.#tail += text;
-    if (this.#tail.length > PIECE_LENGTH) this.#flush();
-    return giveWay(STEP_WORK + text.length);
+    if (this.#tail.length <= PIECE_LENGTH) return undefined;
+    this.#flush();
+    return this.#pacer.beforeStep();
   }
 
   async #writePieces(pieces: Iterable<string>): Promise<void> {

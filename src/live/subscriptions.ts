@@ -29,7 +29,10 @@ export interface SubscriptionsDependencies {
 export class Subscriptions {
   readonly limit: number;
   readonly shared: SubscriptionsDependencies['shared'];
-  readonly counts = { changes: { open: 0, lines: 0 }, live: { open: 0, lines: 0, runs: 0 } };
+  readonly counts = {
+    changes: { open: 0, lines: 0 },
+    live: { open: 0, lines: 0, runs: 0, running: 0, waiting: 0, memoryBytes: 0 },
+  };
   readonly #nextId: () => number;
   readonly #following: SubscriptionsDependencies['following'];
   readonly #open = new Map<Subscription, { readonly id: number; readonly since: number }>();

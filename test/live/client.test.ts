@@ -118,6 +118,45 @@ t.test('an error that another server would give, too, ends the loop', async (t) 
   });
 });
 
+t.test('live applies patches, and its caller may change the rows that it gets', async (t) => {
+  await database.exec(`CREATE TABLE wide (id INTEGER PRIMARY KEY, v, pad);
+    INSERT INTO wide SELECT value, randomblob(2), hex(randomblob(20)) FROM generate_series(1, 50)`);
+  const select = 'SELECT * FROM wide ORDER BY pad';
+  const results = database.live<{ v: Uint8Array }>(select);
+  t.teardown(() => results.return());
+  const writes = [
+    'UPDATE wide SET v = 9007199254740993 WHERE id = 7',
+    "UPDATE wide SET v = 2.0, pad = '' WHERE id = 8",
+    'DELETE FROM wide WHERE id % 10 = 0',
+    'ALTER TABLE wide ADD COLUMN more DEFAULT 1',
+    'DELETE FROM wide',
+  ];
+  for (const write of [...writes, undefined]) {
+    const { value: rows = [] } = await results.next();
+    t.strictSame(rows, await database.query(select).all());
+    for (const { v } of rows) if (v instanceof Uint8Array) v.fill(0);
+    if (write !== undefined) await database.exec(write);
+  }
+});
+
+t.test('live takes full results from 0.2.0, and repeats none after a reconnect', async (t) => {
+  const ok = 'HTTP/1.1 200 OK\r\n\r\n';
+  const full = (rows: string) => `{"columns":["n"],"types":[""],"rows":[${rows}]}\n`;
+  const { own, requests } = await scripted(t, [
+    `${ok}${full('[1]')}{"patch":[{"from":0,"count":1},{"rows":[[2]]}]}\n{"error":{"code":"CERTIFICATE_ENDED","message":""}}\n`,
+    ok + full('[1],[2]'),
+    ok + full('[1],[2]') + full('[3]'),
+  ]);
+  const results: string[] = [];
+  for await (const rows of own.live<{ n: number }>('SELECT n FROM t')) {
+    results.push(rows.map(({ n }) => n).join());
+    if (results.at(-1) === '3') break;
+  }
+  t.match(results.join(' '), /^(1 )?1,2 3$/);
+  // That release reads the first format, and refuses one that it does not know.
+  t.equal(new URL(requests[0] ?? '', 'http://server').searchParams.get('format'), 'typed');
+});
+
 t.test('changes gives whole commits once, and goes on behind the last one', async (t) => {
   const ok = 'HTTP/1.1 200 OK\r\n\r\n';
   const line = (cursor: string | undefined, ...ids: string[]) => {

@@ -1,7 +1,9 @@
-import t from 'tap';
+import { spawn } from 'node:child_process';
+import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { packageModule } from '../support/embedded.ts';
+import { outside } from '../support/outside.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -15,12 +17,32 @@ const { startTestCluster } = await packageModule('testing');
 const counter = 'CREATE TABLE t (n); INSERT INTO t VALUES (0); CREATE TABLE other (x)';
 const lineOf = (n: number) => `{"rows":[{"n":${n}}]}`;
 
+/** Opens the `EventSource` of Node.js. The returned function waits until the data of its events matches. */
+function eventSource(t: Test, url: string): (wanted: RegExp) => Promise<void> {
+  const script = `const source = new EventSource(process.argv[1]);
+    source.onmessage = source.onerror = ({ data }) => data && console.log(data);
+    process.stdin.resume().on('end', process.exit);`;
+  const args = ['--experimental-eventsource', '--no-warnings', '-e', script, url];
+  const child = spawn(...outside(process.execPath, args));
+  t.teardown(() => child.kill());
+  let text = '';
+  child.stdout.on('data', (bytes) => {
+    text += bytes;
+  });
+  return (wanted) =>
+    until(
+      () => wanted.test(text),
+      () => `${wanted} in ${text}`,
+    );
+}
+
 t.test('three servers', async (t) => {
   const cluster = await startTestCluster(3, { networkLatency: 100 });
   t.teardown(() => cluster.stop());
   const database = await cluster.connect('app', { exactlyOnce: true, timeoutMs: 120_000 });
   t.teardown(() => database.close());
   await database.exec(counter);
+  await dqlited(['database', 'set', '-s', cluster.addresses.join(), 'app', 'changes', 'on']);
   const on = (address: string) =>
     Subscriber.open(t, `http://${address}/app/live?heartbeat=100ms`, 'SELECT n FROM t');
   const clients = await Promise.all(cluster.addresses.map(on));
@@ -44,6 +66,8 @@ t.test('three servers', async (t) => {
     const leader = await cluster.leader();
     const cutOff = clients[cluster.servers.indexOf(leader)] as Subscriber;
     const before = n;
+    const untilEvents = eventSource(t, `http://${leader.address}/app/changes`);
+    await untilEvents(/cursor/);
     cluster.partition(leader);
     // This write cannot be committed.
     void ask(`http://${leader.address}/app`, { body: 'UPDATE t SET n = -1' }).catch(() => {});
@@ -55,11 +79,13 @@ t.test('three servers', async (t) => {
     for (const client of clients) if (client !== cutOff) await client.until(lineOf(n));
     t.equal(await cutOff.ending(), 'NO_LEADER');
     t.equal(cutOff.lines.at(-2), lineOf(before));
+    // The second error answers a reconnect, after which an EventSource must come back once more.
+    await untilEvents(/NO_LEADER.*NO_LEADER/s);
     cluster.heal();
+    await untilEvents(new RegExp(`"new":{"n":${n}}`));
   });
 
   await t.test('our client goes on when its server is killed, and never goes back', async (t) => {
-    await dqlited(['database', 'set', '-s', cluster.addresses.join(), 'app', 'changes', 'on']);
     const first = n;
     const feeds: unknown[][] = [];
     const seen = await Promise.all(

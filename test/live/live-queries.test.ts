@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
+import { applyPatch } from '../../src/base/row-patch.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
@@ -86,6 +87,69 @@ t.test('it takes values and formats as /app does, and serves EventSource', async
   });
   t.equal((await ask(url, { method: 'HEAD' })).status, 200);
   t.equal((await ask(url, { headers: { origin: 'https://other.example.com' } })).status, 403);
+});
+
+t.test('a one-row write sends 100 subscribers of a 1 MB result less than 100 KB', async (t) => {
+  await run(
+    'patches',
+    `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
+     ${numbers(10_000)} INSERT INTO t SELECT i, 0, hex(randomblob(45)) FROM n`,
+  );
+  const sql = 'SELECT * FROM t';
+  const spellings = ['?format=patch', '?format=typed&format=patch'];
+  const clients = await Promise.all(
+    Array.from({ length: 100 }, (_, i) => live(t, 'patches', sql, spellings[i % 2])),
+  );
+  const whole = await live(t, 'patches', sql, '?format=typed');
+  for (const client of [...clients, whole]) await client.until(/^{"columns"/);
+  t.ok(whole.lines[0]?.length > 1_000_000);
+  t.ok(clients.every(({ lines }) => lines[0] === whole.lines[0]));
+  const received = () => clients.reduce((sum, { answer }) => sum + answer.socket.bytesRead, 0);
+  const before = received();
+  await run('patches', "UPDATE t SET n = 1, pad = x'ff' WHERE id = 42");
+  const patch =
+    '{"patch":[{"from":0,"count":41},{"rows":[[42,1,{"base64":"/w=="}]]},{"from":42,"count":9958}]}';
+  for (const client of clients) await client.until(patch);
+  t.ok(received() - before < 100_000, `${received() - before} bytes`);
+  await whole.until(/^{"columns".*\[42,1,/);
+
+  for (const { answer } of clients.slice(1)) answer.destroy();
+  await run('patches', 'ALTER TABLE t RENAME COLUMN n TO m');
+  await clients[0]?.until(/^{"columns":\["id","m","pad"\]/);
+});
+
+t.test('a reader of patches that falls behind still ends up with the right rows', async (t) => {
+  await run(
+    'behind',
+    `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
+     ${numbers(8)} INSERT INTO t SELECT i, 0, hex(zeroblob(200000)) FROM n`,
+  );
+  const subscribe = () => live(t, 'behind', 'SELECT * FROM t', '?format=patch');
+  const [slow, quick] = [await subscribe(), await subscribe()];
+  const rowsOf = ({ lines }: Subscriber): unknown[][] =>
+    lines
+      .map((line) => JSON.parse(line))
+      .reduce((rows, line) => line.rows ?? applyPatch(rows, line.patch), []);
+  const untilNumbers = (client: Subscriber, wanted: string) =>
+    until(
+      () =>
+        rowsOf(client)
+          .map(([, n]) => n)
+          .join() === wanted,
+      () => wanted,
+    );
+  slow.answer.pause();
+  // Results come back, and there are more patches than the server keeps.
+  for (let i = 1; i < 30; i++) {
+    await run('behind', `UPDATE t SET n = ${i % 3} WHERE id = ${i < 28 ? 1 : i - 26}`);
+    await until(
+      () => quick.lines.length === i + 1,
+      () => `result ${i}`,
+    );
+  }
+  slow.answer.resume();
+  for (const client of [quick, slow]) await untilNumbers(client, '0,1,2,0,0,0,0,0');
+  t.ok(quick.lines.slice(1).every((line) => line.startsWith('{"patch"')));
 });
 
 t.test('bad requests get an error, and nothing is written', async (t) => {
@@ -231,7 +295,7 @@ t.test('a client that does not read holds up nobody, and then gets the last resu
     await run('slow', `UPDATE t SET n = ${n}`);
     await quick.until(new RegExp(`^{"rows":\\[{"n":${n},`));
   }
-  t.ok((await metricOf(server.address, 'dqlited_client_memory_bytes')) < 7_000_000);
+  t.ok((await metricOf(server.address, 'dqlited_live_query_memory_bytes')) < 7_000_000);
   slow.answer.resume();
   await slow.until(/^{"rows":\[{"n":20,/);
   t.ok(slow.lines.length < 20, `${slow.lines.length} lines`);
@@ -241,6 +305,7 @@ t.test('a client that does not read holds up nobody, and then gets the last resu
   await until(
     async () =>
       (await metricOf(server.address, 'dqlited_requests_running')) === 0 &&
+      (await metricOf(server.address, 'dqlited_live_query_memory_bytes')) === 0 &&
       (await metricOf(server.address, 'dqlited_client_memory_bytes')) < 100_000,
     () => 'the endless query has ended with its client, and the memory is free',
   );

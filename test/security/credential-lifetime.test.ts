@@ -1,6 +1,8 @@
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { Agent } from 'node:https';
+import { Agent, request } from 'node:https';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import t from 'tap';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
@@ -246,6 +248,14 @@ for (const [name, prepare] of Object.entries({ ...endings, ...survivals })) {
     }
   });
 }
+
+t.test('a subscription is told that its certificate has expired', async (t) => {
+  const { tls } = byCertificate(await issue('shop', { by: root, days: soon() }));
+  const url = `https://${leader.address}/${await newDatabase()}/live?sql=SELECT+1&heartbeat=1h`;
+  const [answer] = await once(request(url, { ...tls, agent: false }).end(), 'response');
+  const [body] = await Promise.all([text(answer), tenDaysPass()]);
+  t.match(body, /^{"rows".*\n{"error":{"code":"CERTIFICATE_ENDED",.*}}\n$/);
+});
 
 t.test('a new password gets no session that is left from the old one', async (t) => {
   const database = await newDatabase();

@@ -36,8 +36,15 @@ const CONNECT_MS = 2000;
 const PAUSE_MS = 100;
 const LINE_FEED = 0x0a;
 
-/** Another server may serve the subscription. */
-const passingCodes = ['NO_LEADER', 'STOPPING', 'BUSY', 'TOO_MANY_SUBSCRIPTIONS', 'WITNESS'];
+/** Another server may serve the subscription, or a new connection, which has the renewed certificate. */
+const passingCodes = [
+  'CERTIFICATE_ENDED',
+  'NO_LEADER',
+  'STOPPING',
+  'BUSY',
+  'TOO_MANY_SUBSCRIPTIONS',
+  'WITNESS',
+];
 
 /**
  * The lines of a subscription, without empty ones. When a server fails, the next one is asked.

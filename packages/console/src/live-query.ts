@@ -1,8 +1,10 @@
+import { applyPatch, type PatchPiece, patchFormatQuery } from '../../../src/base/row-patch.ts';
 import { failureOf, noAnswer, RequestFailed } from './api.ts';
 import type { Cell, Statement } from './sql.ts';
 
 interface Line {
   readonly rows?: readonly (readonly unknown[])[];
+  readonly patch?: readonly PatchPiece<readonly unknown[]>[];
   readonly error?: { readonly code: string; readonly message: string };
 }
 
@@ -25,7 +27,7 @@ export async function* liveRows(
   const ended = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
-    const path = `/db/${encodeURIComponent(database)}/live?format=arrays&heartbeat=${HEARTBEAT_MS}ms`;
+    const path = `/db/${encodeURIComponent(database)}/live?${patchFormatQuery}&heartbeat=${HEARTBEAT_MS}ms`;
     const response = await fetch(path, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
@@ -34,6 +36,7 @@ export async function* liveRows(
     }).catch(() => Promise.reject(noAnswer()));
     if (!response.ok || response.body === null) throw await failureOf(response);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    let rows: NonNullable<Line['rows']> = [];
     for (let rest = ''; ; ) {
       timer = setTimeout(() => ended.abort(), SILENCE_MS);
       const { value } = await reader.read().catch(() => ({ value: undefined }));
@@ -43,8 +46,9 @@ export async function* liveRows(
       const lines = (rest + value).split('\n');
       rest = lines.pop() ?? '';
       for (const text of lines.filter((line) => line !== '')) {
-        const { rows = [], error } = JSON.parse(text) as Line;
+        const { rows: all = [], patch, error } = JSON.parse(text) as Line;
         if (error !== undefined) throw new RequestFailed(error.message, error.code);
+        rows = patch === undefined ? all : applyPatch(rows, patch);
         yield rows;
       }
     }

@@ -5,7 +5,7 @@ import {
   REFUSED_FOR_MS,
   ServerList,
 } from '../../../packages/client/src/leader.ts';
-import { resultLines } from '../../../packages/client/src/live-results.ts';
+import { resultLines, resultTables } from '../../../packages/client/src/live-results.ts';
 import type { ChangesOptions } from '../../../packages/client/src/options.ts';
 import type { Source } from '../../../packages/client/src/subscription.ts';
 import { UsageError } from '../../base/errors.ts';
@@ -114,7 +114,7 @@ async function printFeed(
 }
 
 async function printResults(source: Source, sql: string, terminal: Terminal): Promise<void> {
-  for await (const line of resultLines(telling(source, terminal), { sql, values: [] }, 'json')) {
+  for await (const line of resultLines(telling(source, terminal), { sql, values: [] })) {
     await print(terminal, `${line}\n`);
   }
 }
@@ -126,6 +126,5 @@ async function showResults(source: Source, sql: string, terminal: Terminal): Pro
     onLoss: ({ message }) => screen.note(`${message}; trying others`),
     onServed: () => screen.note(undefined),
   };
-  for await (const line of resultLines(shown, { sql, values: [] }, 'typed'))
-    await screen.show(line);
+  for await (const table of resultTables(shown, { sql, values: [] })) await screen.show(table);
 }

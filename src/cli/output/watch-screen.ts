@@ -1,6 +1,6 @@
 import type { FeedLine, JsonChange } from '../../../packages/client/src/feed.ts';
 import type { JsonValue } from '../../../packages/client/src/json-values.ts';
-import { tableIn } from '../../../packages/client/src/live-results.ts';
+import type { LiveTable } from '../../../packages/client/src/live-results.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { counted } from '../../base/trace.ts';
 import { TablePrinter } from '../../formats/table-printer.ts';
@@ -60,9 +60,7 @@ export class ResultScreen {
     this.#terminal = terminal;
   }
 
-  /** @param line of the format `typed` */
-  async show(line: string): Promise<void> {
-    const { columns, rows } = tableIn(line);
+  async show({ columns, rows }: LiveTable): Promise<void> {
     const { rows: height } = this.#terminal.out as { rows?: number };
     const shown = rows.slice(0, Math.max(1, (height || 40) - OTHER_LINES));
     let text = '';

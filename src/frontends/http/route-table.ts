@@ -3,6 +3,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Feeds } from '../../feed/feeds.ts';
 import type { Gateway } from '../../gateway/gateway.ts';
 import { LiveQueries } from '../../live/live-queries.ts';
+import { largestResultBytes } from '../../live/live-query.ts';
 import type { Subscriptions } from '../../live/subscriptions.ts';
 import type { Operations } from '../../operations/observe/operations.ts';
 import { seldom } from '../../operations/observe/warnings.ts';
@@ -17,6 +18,7 @@ import { consoleRoutes } from './console-routes.ts';
 import { databaseRoutes } from './database-routes.ts';
 import { dumpRoutes } from './dump-routes.ts';
 import { fileRoutes } from './file-routes.ts';
+import { HttpError } from './http-error.ts';
 import type { HttpServerDependencies } from './http-server.ts';
 import { defaultDatabase, type LibsqlDependencies, libsqlRoutes } from './libsql/libsql-routes.ts';
 import { serverRoutes } from './libsql/server-routes.ts';
@@ -25,8 +27,10 @@ import { memberRoutes } from './member-routes.ts';
 import { namedDatabase } from './named-database.ts';
 import { operationsRoutes } from './operations-routes.ts';
 import { plainRoutes } from './plain/plain-routes.ts';
+import type { Route } from './route.ts';
 import { answerTooLarge } from './sql/answer-size.ts';
 import { changesRoutes } from './subscriptions/changes-routes.ts';
+import { withRetryableErrorsAsEvents } from './subscriptions/event-source.ts';
 import { liveRoutes } from './subscriptions/live-routes.ts';
 import { redirectedRoutes, refusedUpgrades } from './witness-routes.ts';
 
@@ -78,12 +82,12 @@ export function routeTable(
     maxAnswerBytes: config.maxMessageSize,
   };
   const queries = new LiveQueries({
-    checkSize(bytes) {
-      if (bytes > config.maxMessageSize) throw answerTooLarge(config.maxMessageSize);
-    },
+    checkSize: (bytes) => checkLiveResultSize(bytes, config),
     counts: subscriptions.counts.live,
     intervalMs: config.liveInterval,
     links,
+    maxMemoryBytes: config.maxLiveMemory,
+    maxRuns: config.maxLiveRuns,
     sessions,
     shared: gateway.shared,
   });
@@ -96,21 +100,35 @@ export function routeTable(
     }),
     ...libsqlRoutes(libsql),
     ...dumpRoutes({ ...libsql, ...forDatabases }),
-    ...liveRoutes({ queries, sessions, subscriptions }),
-    ...changesRoutes({ feeds: server.feeds, shared: gateway.shared, subscriptions }),
     ...databaseRoutes(forDatabases),
     ...fileRoutes({ ...forDatabases, maxFileBytes: config.maxTemporarySize }),
   ];
+  const forSubscriptions = [
+    ...liveRoutes({ queries, sessions, subscriptions }),
+    ...changesRoutes({ feeds: server.feeds, shared: gateway.shared, subscriptions }),
+  ];
   const mayRedirect = config.httpOnMainPort && !config.databaseByHost;
   const witness = { gateway, mayRedirect, waitMs: LEADER_WAIT_MS };
+  const unlessWitness = (routes: Route[]): Route[] =>
+    config.witness ? redirectedRoutes(routes, witness) : routes;
   const routes = [
     ...operationsRoutes(server.operations),
     admissionRoute(server.invitations, server.access.audit),
     ...consoleRoutes(),
     ...memberRoutes(links),
     ...serverRoutes(server.version),
-    ...(config.witness ? redirectedRoutes(forSql, witness) : forSql),
+    ...unlessWitness(forSql),
+    ...unlessWitness(forSubscriptions).map(withRetryableErrorsAsEvents),
   ];
   const upgrades = webSocketRoutes(libsql, server.logger);
   return { routes, upgrades: config.witness ? refusedUpgrades(upgrades) : upgrades };
+}
+
+/** @throws HttpError for a result that no retry would make fit */
+function checkLiveResultSize(bytes: number, { maxLiveMemory, maxMessageSize }: Config): void {
+  if (bytes > maxMessageSize) throw answerTooLarge(maxMessageSize);
+  const limitBytes = largestResultBytes(maxLiveMemory);
+  if (bytes <= limitBytes) return;
+  const message = `the result is too large: --max-live-memory has room for results of ${limitBytes} bytes; ask for fewer rows`;
+  throw new HttpError(400, 'RESPONSE_TOO_LARGE', message);
 }

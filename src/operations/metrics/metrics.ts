@@ -82,6 +82,24 @@ const requestMetrics: readonly Metric[] = [
     read: ({ subscriptions }) => [{ value: subscriptions.live.runs }],
   },
   {
+    name: 'dqlited_live_queries_running',
+    type: 'gauge',
+    help: 'Live queries that are running: see --max-live-runs',
+    read: ({ subscriptions }) => [{ value: subscriptions.live.running }],
+  },
+  {
+    name: 'dqlited_live_queries_waiting',
+    type: 'gauge',
+    help: 'Live queries that wait for their turn to run',
+    read: ({ subscriptions }) => [{ value: subscriptions.live.waiting }],
+  },
+  {
+    name: 'dqlited_live_query_memory_bytes',
+    type: 'gauge',
+    help: 'Memory for the results of live queries: see --max-live-memory',
+    read: ({ subscriptions }) => [{ value: subscriptions.live.memoryBytes }],
+  },
+  {
     name: 'dqlited_client_memory_bytes',
     type: 'gauge',
     help: 'Memory of all clients: see --max-client-memory',

@@ -54,10 +54,20 @@ export type ClientStatus = Omit<SessionStatus, 'doing'> & {
 /** What `Operations.kill` has ended. */
 export type Killed = Interruption | 'subscription';
 
-/** For each kind of subscription: how many are open, and how many lines were sent. `runs`: how often live queries have run. */
+/** For each kind of subscription: how many are open, and how many lines were sent. */
 export type SubscriptionCounts = {
   readonly changes: { readonly open: number; readonly lines: number };
-  readonly live: { readonly open: number; readonly lines: number; readonly runs: number };
+  readonly live: {
+    readonly open: number;
+    readonly lines: number;
+    /** How often live queries have run. */
+    readonly runs: number;
+    /** How many queries are running, and how many wait for their turn. */
+    readonly running: number;
+    readonly waiting: number;
+    /** The memory that counts against --max-live-memory. */
+    readonly memoryBytes: number;
+  };
 };
 
 /** A database, and its use since the start of the server. */

@@ -14,6 +14,7 @@ export type ClientLimits = Record<
   | 'maxClientMemory'
   | 'maxConnections'
   | 'maxDatabases'
+  | 'maxLiveMemory'
   | 'maxMessageSize'
   | 'maxReturningSize'
   | 'maxStatementSize'
@@ -73,6 +74,7 @@ export function divideMemory(limitBytes: number, memory: number | undefined): Me
       maxClientMemory: share(8),
       maxConnections: count(4, 80 * KIB),
       maxDatabases: count(8, 20 * KIB),
+      maxLiveMemory: share(8),
       maxMessageSize: share(20),
       maxReturningSize: share(32),
       maxStatementSize: share(40),

@@ -188,6 +188,20 @@ export const settings = {
     group: 'limits',
     doc: 'Shortest pause between two runs of a live query, in milliseconds',
   }),
+  maxLiveRuns: setting({
+    kind: integer('N', 1, 10_000),
+    fallback: 32,
+    group: 'limits',
+    doc: 'Largest number of live queries that run at the same time; the others wait for their turn',
+    note: 'Only a quarter of them may have a large result or take long, so that small queries stay prompt.',
+  }),
+  maxLiveMemory: setting({
+    kind: size(1024 ** 2, 64 * gibibyte),
+    fallback: 256 * 1024 ** 2,
+    group: 'limits',
+    doc: 'Memory for the results of all live queries together',
+    note: 'When it is used up, the server evicts results that it has already sent. If that is not enough, a query ends with BUSY. One result may take 7/16 of it.',
+  }),
   maxHandshakes: setting({
     kind: integer('N', 1, 1_000_000),
     fallback: 64,

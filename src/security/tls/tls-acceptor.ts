@@ -2,6 +2,7 @@ import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createSecureContext, type SecureContext, TLSSocket } from 'node:tls';
 import { commonNameIn, hostsIn } from '../certificates/description.ts';
+import { certificateEndEvent } from './certificate-end.ts';
 import { authoritiesOf, type TlsCredentials } from './credentials.ts';
 import { noCertificate, peerProtocol } from './peer-protocol.ts';
 import { earliestExpiry, presentedChain, trustPath } from './trust-path.ts';
@@ -100,6 +101,7 @@ export class TlsAcceptor {
     for (const [socket, { chains, untilMs }] of this.#open) {
       if (now < untilMs && isWelcome(commonNameIn(chains[0]?.[0]?.subject ?? ''))) continue;
       this.#open.delete(socket);
+      socket.emit(certificateEndEvent);
       socket.destroy();
       closed++;
     }

@@ -42,7 +42,14 @@ const RETRY_MS = 1000;
 /** One late heartbeat is no reason for doubt, but several missing ones are. */
 const DOUBT_MS = 4 * HEARTBEAT_MS;
 /** An error without a code is a broken connection. */
-const passingErrors = [undefined, 'NO_LEADER', 'STOPPING', 'BUSY', 'TOO_MANY_SUBSCRIPTIONS'];
+const passingErrors = [
+  undefined,
+  'CERTIFICATE_ENDED',
+  'NO_LEADER',
+  'STOPPING',
+  'BUSY',
+  'TOO_MANY_SUBSCRIPTIONS',
+];
 
 /** Follows a page of a table while somebody looks at it, through changes of its schema and breaks of the connection. */
 export function useLiveRows(database: string, table: string, view: View): LiveRows {

@@ -5,6 +5,7 @@ import type { Exchange } from '../exchange.ts';
 import { HeldMemory } from '../held-memory.ts';
 import type { HttpError } from '../http-error.ts';
 import { untilRead } from '../until-read.ts';
+import { acceptsEvents, errorJsonOf, eventStreamHeaders, jsonLinesHeaders } from './line-format.ts';
 
 /** A longer line leaves in pieces, as fast as the client reads. TLS would copy all of it for each client. */
 const PIECE_BYTES = 64 * 1024;
@@ -29,9 +30,7 @@ export class LineWriter {
   constructor({ request, response }: Exchange, shared: Subscriptions['shared']) {
     this.#response = response;
     this.#shared = shared;
-    this.#sendsEvents = /text\/event-stream(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(
-      request.headers.accept ?? '',
-    );
+    this.#sendsEvents = acceptsEvents(request);
   }
 
   /** See `Stream.frame`. */
@@ -40,20 +39,26 @@ export class LineWriter {
     return this.#sendsEvents ? [`${field}data: `, '\n\n'] : ['', '\n'];
   }
 
-  /** Resolves when there is room for the next line. @throws HttpError when the memory for clients is used up */
-  async write(json: string | Buffer, [opening, closing]: Frame, ended: AbortSignal): Promise<void> {
-    if (json.length <= PIECE_BYTES && closing === '') return this.#write(json, ended);
-    if (json.length <= PIECE_BYTES) return this.#write(`${opening}${json}${closing}`, ended);
-    const bytes = typeof json === 'string' ? Buffer.from(json) : json;
-    const release = this.#hold(bytes);
+  /** Writes one value, whose memory the caller accounts for. Resolves when `json` is no longer needed, and there is room for the next line. */
+  async writeValue(json: Buffer, ended: AbortSignal): Promise<void> {
+    const [opening, closing] = this.frame(undefined);
+    // The end of the line may wait in the socket after this call. As a copy, it does not keep all of `json` alive.
+    const endStart = json.length - (json.length % PIECE_BYTES);
+    const end = (...pieces: Buffer[]): Buffer =>
+      Buffer.concat([...pieces, json.subarray(endStart), Buffer.from(closing)]);
+    if (endStart === 0) return this.#write(end(Buffer.from(opening)), ended);
+    await this.#writeInPieces(opening, json.subarray(0, endStart), ended);
+    this.#isInsideLine = false;
+    await this.#write(end(), ended);
+  }
+
+  /** Writes values that have their frames. Resolves when there is room for more. @throws HttpError when the memory for clients is used up */
+  async writeLines(lines: Buffer, ended: AbortSignal): Promise<void> {
+    if (lines.length <= PIECE_BYTES) return this.#write(lines, ended);
+    const release = this.#hold(lines);
     try {
-      this.#isInsideLine = true;
-      await this.#write(opening, ended);
-      for (let start = 0; start < bytes.length; start += PIECE_BYTES) {
-        await this.#write(bytes.subarray(start, start + PIECE_BYTES), ended);
-      }
+      await this.#writeInPieces('', lines, ended);
       this.#isInsideLine = false;
-      await this.#write(closing, ended);
     } finally {
       release();
     }
@@ -74,7 +79,7 @@ export class LineWriter {
     } else if (error === undefined) {
       response.end();
     } else {
-      const json = JSON.stringify({ error: { code: error.code, message: error.message } });
+      const json = errorJsonOf(error);
       response.end(this.#sendsEvents ? `event: error\ndata: ${json}\n\n` : `${json}\n`);
     }
   }
@@ -82,11 +87,15 @@ export class LineWriter {
   /** Sends the head of the answer, if it has not left. */
   begin(): void {
     if (this.#response.headersSent) return;
-    this.#response.writeHead(200, {
-      'content-type': this.#sendsEvents ? 'text/event-stream' : 'application/x-ndjson',
-      // Otherwise nginx keeps the lines until its buffer is full.
-      'x-accel-buffering': 'no',
-    });
+    this.#response.writeHead(200, this.#sendsEvents ? eventStreamHeaders : jsonLinesHeaders);
+  }
+
+  async #writeInPieces(opening: string, bytes: Buffer, ended: AbortSignal): Promise<void> {
+    this.#isInsideLine = true;
+    if (opening !== '') await this.#write(opening, ended);
+    for (let start = 0; start < bytes.length; start += PIECE_BYTES) {
+      await this.#write(bytes.subarray(start, start + PIECE_BYTES), ended);
+    }
   }
 
   async #write(piece: string | Buffer, ended: AbortSignal): Promise<void> {

@@ -1,7 +1,7 @@
 import { parseTime } from '../../../base/quantities.ts';
 import { onlyReads } from '../../../base/sql-kinds.ts';
 import type { LiveQueries } from '../../../live/live-queries.ts';
-import { type LiveFormat, liveFormats } from '../../../live/result-line.ts';
+import { type ResultFormat, resultFormats } from '../../../live/result-line.ts';
 import type { Subscriptions } from '../../../live/subscriptions.ts';
 import { type Bound, noNames, parametersOf } from '../../../sessions/bound-statement.ts';
 import { ClientSession } from '../../../sessions/client-session.ts';
@@ -37,7 +37,7 @@ async function answerLive(exchange: Exchange, deps: LiveRoutesDependencies): Pro
   const { identity, names } = exchange;
   const opening = openingFor(identity, checkedName(names.database ?? ''));
   const { database } = opening;
-  const format = formatOf(exchange);
+  const { format, takesPatches } = formatOf(exchange);
   const heartbeatMs = heartbeatOf(exchange);
   const statement = await selectOf(exchange, deps.sessions.maxStatementBytes);
   const { sql } = statement;
@@ -48,11 +48,12 @@ async function answerLive(exchange: Exchange, deps: LiveRoutesDependencies): Pro
     const timer = setInterval(() => {
       if (query.isCurrent) stream.heartbeat();
     }, heartbeatMs);
+    const send = (line: Buffer): Promise<void> => {
+      timer.refresh();
+      return stream.send(line);
+    };
     try {
-      await query.follow(identity, stream.signal, (line) => {
-        timer.refresh();
-        return stream.send(line);
-      });
+      await query.follow({ identity, left: stream.signal, send, takesPatches });
     } finally {
       clearInterval(timer);
     }
@@ -81,11 +82,15 @@ function inUrl(exchange: Exchange): Bound {
   return { sql: sqlText(sql), values: valuesInUrl(exchange), named: noNames };
 }
 
-function formatOf({ query }: Exchange): LiveFormat {
-  const wanted = query.get('format')?.toLowerCase() ?? 'json';
-  const format = liveFormats.find((name) => name === wanted);
-  if (format !== undefined) return format;
-  throw malformed(`"format" of a live query is one of ${liveFormats.join(', ')}`);
+/** `format=patch` may follow `format=typed`: see `patchFormatQuery`. */
+function formatOf({ query }: Exchange): { format: ResultFormat; takesPatches: boolean } {
+  const [first = 'json', second] = query.getAll('format').map((name) => name.toLowerCase());
+  if (first === 'patch' || (first === 'typed' && second === 'patch')) {
+    return { format: 'typed', takesPatches: true };
+  }
+  const format = resultFormats.find((name) => name === first);
+  if (format !== undefined) return { format, takesPatches: false };
+  throw malformed(`"format" of a live query is one of ${resultFormats.join(', ')}, patch`);
 }
 
 function heartbeatOf({ query }: Exchange): number {

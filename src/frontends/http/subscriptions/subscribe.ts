@@ -1,8 +1,10 @@
 import type { ServerResponse } from 'node:http';
-import { DqliteError } from '../../../base/errors.ts';
+import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { type Identity, isShutOut, shutOutError } from '../../../gateway/ports/access.ts';
+import { LiveMemoryFull } from '../../../live/live-memory.ts';
 import type { Subscription, SubscriptionKind, Subscriptions } from '../../../live/subscriptions.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
+import { certificateEndEvent } from '../../../security/tls/certificate-end.ts';
 import type { Exchange } from '../exchange.ts';
 import { memoryUsedUp } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
@@ -23,9 +25,12 @@ export interface Stream {
   readonly signal: AbortSignal;
   /** The status of the answer has left. */
   readonly hasBegun: boolean;
-  /** Sends one JSON value, which has no line feed. Resolves when there is room for the next one, and rejects after the end. */
-  send(json: string | Buffer): Promise<void>;
-  /** The same for `count` values with their frames. */
+  /**
+   * Sends one JSON value, which has no line feed. Resolves when there is room for the next one, and
+   * rejects after the end. Until then the caller accounts for the memory of `json`.
+   */
+  send(json: Buffer): Promise<void>;
+  /** The same for `count` values with their frames, which count against --max-client-memory. */
   sendLines(lines: Buffer, count: number): Promise<void>;
   /** @param id of the server-sent event: a browser that connects again sends the last one as `Last-Event-ID` */
   frame(id: string | undefined): Frame;
@@ -35,6 +40,11 @@ export interface Stream {
 
 /** How often the rights of a client are checked while nothing is sent to it. */
 const CHECK_MS = 1000;
+
+const memoryMessages: readonly string[] = [
+  errorTable.clientMemoryFull.message,
+  errorTable.memoryLimit.message,
+];
 
 const subscribed = new WeakSet<ServerResponse>();
 
@@ -55,11 +65,14 @@ export async function subscribe(
   subject: Subject,
   produce: (stream: Stream) => Promise<void>,
 ): Promise<void> {
-  const { memory, response } = exchange;
+  const { memory, request, response } = exchange;
+  const { socket } = request;
   const stream = new HttpSubscription(exchange, subscriptions, subject);
   const timer = setInterval(() => stream.check(), CHECK_MS).unref();
   const leave = (): void => stream.end(undefined);
+  const onCertificateEnd = (): void => stream.end(certificateEnded());
   subscribed.add(response);
+  socket.once(certificateEndEvent, onCertificateEnd);
   response.once('close', leave);
   memory.onEviction = () => stream.end(memoryUsedUp());
   try {
@@ -68,10 +81,11 @@ export async function subscribe(
     await produce(stream);
     stream.end(undefined);
   } catch (error) {
-    if (!stream.signal.aborted) stream.end(failureOf(error));
+    if (!stream.signal.aborted) stream.end(subscriptionFailureOf(error));
   } finally {
     clearInterval(timer);
     response.off('close', leave);
+    socket.off(certificateEndEvent, onCertificateEnd);
     subscriptions.remove(stream);
   }
   if (response.headersSent) return;
@@ -129,15 +143,17 @@ class HttpSubscription implements Stream, Subscription {
     return this.#writer.frame(id);
   }
 
-  send(json: string | Buffer): Promise<void> {
-    return this.#send(json, this.frame(undefined), 1);
+  async send(json: Buffer): Promise<void> {
+    this.#beforeSending(1);
+    await this.#writer.writeValue(json, this.signal);
   }
 
-  sendLines(lines: Buffer, count: number): Promise<void> {
-    return this.#send(lines, ['', ''], count);
+  async sendLines(lines: Buffer, count: number): Promise<void> {
+    this.#beforeSending(count);
+    await this.#writer.writeLines(lines, this.signal);
   }
 
-  async #send(text: string | Buffer, frame: Frame, lines: number): Promise<void> {
+  #beforeSending(lines: number): void {
     this.#checkRights();
     if (this.#exchange.request.method === 'HEAD' && !this.signal.aborted) {
       this.#writer.begin();
@@ -145,7 +161,6 @@ class HttpSubscription implements Stream, Subscription {
     }
     this.signal.throwIfAborted();
     this.#subscriptions.counts[this.kind].lines += lines;
-    await this.#writer.write(text, frame, this.signal);
   }
 
   heartbeat(): void {
@@ -183,6 +198,20 @@ class HttpSubscription implements Stream, Subscription {
     this.#subscriptions.shared.onAudit?.({ event: 'refused', name, proof, client, details });
     this.end(error);
   }
+}
+
+/** A lack of memory is BUSY, which subscribers retry, whichever limit was reached. */
+function subscriptionFailureOf(error: unknown): HttpError {
+  const lacksMemory =
+    error instanceof LiveMemoryFull ||
+    (error instanceof DqliteError && memoryMessages.includes(error.message));
+  return lacksMemory ? new HttpError(503, 'BUSY', error.message) : failureOf(error);
+}
+
+function certificateEnded(): HttpError {
+  const message =
+    'the certificate of this connection has expired, or its CA is no longer trusted: subscribe again with a valid one';
+  return new HttpError(401, 'CERTIFICATE_ENDED', message);
 }
 
 function refusalOf(identity: Identity, database: string): HttpError {
