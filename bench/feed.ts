@@ -4,14 +4,19 @@
  *   node --import=tsx bench/feed.ts inserts [SECONDS] [ROUNDS] [CHECKOUT]   64 connections, feed off and on; CHECKOUT is another control
  *   node --import=tsx bench/feed.ts readers [SECONDS] [COUNT,COUNT…]        subscribers of a follower beside 1000 writes a second
  *   node --import=tsx bench/feed.ts update [ROWS]                           one UPDATE of all rows, feed off and on
+ *   node --import=tsx bench/feed.ts client [ROWS]                           peak memory of the client and of `dqlited watch` for the initial rows
  */
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { connect, type Database } from '../packages/client/src/index.ts';
 import { dqlited } from '../test/support/command-line.ts';
+import { program } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { until } from '../test/support/until.ts';
 import { writeEvenly } from './even-writes.ts';
@@ -31,7 +36,8 @@ try {
   if (what === 'inserts') await inserts(Number(rest[0] ?? 3), Number(rest[1] ?? 5), rest[2]);
   else if (what === 'readers') await readers(Number(rest[0] ?? 10), rest[1] ?? '0,1,100,1000');
   else if (what === 'update') await update(Number(rest[0] ?? 1_000_000));
-  else throw new Error('the benchmarks are inserts, readers and update');
+  else if (what === 'client') await client(Number(rest[0] ?? 1_000_000));
+  else throw new Error('the benchmarks are inserts, readers, update and client');
 } finally {
   for (const end of endings.toReversed()) await end();
 }
@@ -156,6 +162,50 @@ async function update(rows: number): Promise<void> {
     writer.close();
     await cluster.stop();
   }
+}
+
+/** Each reader is a process of its own, with the built client and Node's default heap. */
+async function client(rows: number): Promise<void> {
+  const cluster = await start();
+  const { follower, writer } = await rolesIn(cluster);
+  const fill = `CREATE TABLE t (id INTEGER PRIMARY KEY, n, text);
+    INSERT INTO t SELECT value, 0, hex(randomblob(25)) FROM generate_series(1, ${rows})`;
+  await writer.exec(fill, [], { timeoutMs: 600_000 });
+  writer.close();
+  await switchOn(cluster);
+  print('| method | rows | peak memory before the loop | peak memory |\n|---|---|---|---|');
+  for (const method of ['changesInParts', 'changes']) {
+    const script = `
+      import { connect } from '${new URL('../dist/js/client.js', import.meta.url)}';
+      const database = await connect({ servers: ['${follower.address}'], database: '${DATABASE}' });
+      const before = process.resourceUsage().maxRSS;
+      let count = 0;
+      for await (const { changes, cursor } of database.${method}({ initial: 'rows' })) {
+        count += changes.length;
+        if (cursor !== undefined) break;
+      }
+      database.close();
+      console.log(JSON.stringify([count, before, process.resourceUsage().maxRSS]));`;
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      '--input-type=module',
+      '-e',
+      script,
+    ]);
+    const [count, beforeKib, peakKib] = JSON.parse(stdout);
+    print(
+      `| ${method} | ${count} | ${mebibytes(1024 * beforeKib)} | ${mebibytes(1024 * peakKib)} |`,
+    );
+  }
+  const watch = spawn(program, ['watch', '-s', follower.address, DATABASE, '--initial', 'rows']);
+  endings.push(async () => void watch.kill());
+  let count = 0;
+  for await (const line of createInterface({ input: watch.stdout })) {
+    const { changes, cursor } = JSON.parse(line);
+    count += changes.length;
+    if (cursor !== undefined) break;
+  }
+  const peakKib = /^VmHWM:\s*(\d+)/m.exec(readFileSync(`/proc/${watch.pid}/status`, 'utf8'))?.[1];
+  print(`| dqlited watch | ${count} | | ${mebibytes(1024 * Number(peakKib))} |`);
 }
 
 async function start(checkout?: string): Promise<ThreeServers> {

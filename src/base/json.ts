@@ -1,5 +1,3 @@
-import { escaped } from './terminal-text.ts';
-
 /** A value that `toJson` can print. Members that are undefined are left out. */
 export type Json =
   | null
@@ -32,9 +30,20 @@ export function toJson(value: Json, indent = ''): string {
   return members.length === 0 ? '{}' : `{\n${members.join(',\n')}\n${indent}}`;
 }
 
-/** A JSON string. Escapes all control characters, also those that JSON allows, so that it is safe to print on a terminal. */
+/** A JSON string that is safe to print on a terminal and to read line by line: see `escapedBreaks`. */
 export function jsonText(text: string): string {
-  return escaped(JSON.stringify(text));
+  return escapedBreaks(JSON.stringify(text));
+}
+
+/**
+ * Escapes the control characters and line separators that JSON allows in strings. Terminals obey the former, and readers such as Python's
+ * `splitlines` end a line at U+0085, U+2028 and U+2029.
+ */
+export function escapedBreaks(json: string): string {
+  return json.replace(
+    /[\u007f-\u009f\u2028\u2029]/g,
+    (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
 }
 
 /** JSON has no infinity. Parsers read a number that is too large for a double as infinity. */

@@ -1,4 +1,4 @@
-import type { SqlValue } from './change.ts';
+import { RawText, type SqlValue, textValue } from './change.ts';
 import { behind, type Token } from './tokens.ts';
 
 // ADD COLUMN does not rewrite rows. For the fields that a record lacks SQLite gives the column's default, which is then a constant.
@@ -67,7 +67,7 @@ function literal(sign: '' | '-', written: string, affinity: Affinity): SqlValue 
 
 /** The value that a column with this affinity makes of it. */
 function converted(value: SqlValue, affinity: Affinity): SqlValue {
-  if (value === null || value instanceof Uint8Array || affinity === 'blob') return value;
+  if (typeof value === 'object' || affinity === 'blob') return value;
   if (affinity === 'text') return textOf(value);
   if (typeof value === 'string' && numberPrefix.exec(value)?.[0] !== value) return value;
   return affinity === 'real' ? Number(numberIn(value)) : numberIn(value);
@@ -75,8 +75,10 @@ function converted(value: SqlValue, affinity: Affinity): SqlValue {
 
 function cast(value: SqlValue, affinity: Affinity): SqlValue {
   if (value === null) return null;
-  if (affinity === 'text') return textOf(value);
-  if (affinity === 'blob') return value instanceof Uint8Array ? value : Buffer.from(textOf(value));
+  const content = value instanceof RawText ? value.bytes : value;
+  const bytes = content instanceof Uint8Array ? Buffer.from(content) : Buffer.from(textOf(content));
+  if (affinity === 'text') return textValue(bytes);
+  if (affinity === 'blob') return bytes;
   const number = numberIn(value);
   if (affinity === 'real') return Number(number);
   if (affinity === 'numeric' || typeof number === 'bigint') return number;

@@ -15,6 +15,8 @@ const pagesPerStep = 1024;
 export class PageParents {
   /** A cursor that reads a new version keeps this current. It must enter all that is marked or new, and read each record that has changed. */
   parents = new Uint32Array(0);
+  /** The roots among the changed pages of the last call of `mark`. */
+  readonly writtenRoots = new Set<number>();
   /** A page is marked if it has the present stamp. */
   #stamps = new Uint16Array(0);
   #stamp = 0;
@@ -50,7 +52,11 @@ export class PageParents {
   ): Generator<Wait, number[]> {
     this.#grow(after.pageCount);
     const pages: number[] = [];
-    for (const page of changed) if (pages.push(page) % pagesPerStep === 0) yield;
+    this.writtenRoots.clear();
+    for (const page of changed) {
+      if (roots.has(page)) this.writtenRoots.add(page);
+      if (pages.push(page) % pagesPerStep === 0) yield;
+    }
     const marked = yield* this.#climb(pages, roots);
     const orphans = this.#knowsAllChains ? [] : yield* this.#orphans(before, after, pages);
     if (orphans.length === 0) return marked;

@@ -1,4 +1,4 @@
-import type { SqlValue } from './change.ts';
+import { type SqlValue, textValue } from './change.ts';
 import { DamagedDatabaseError } from './pages.ts';
 import { readVarint, varintBytes } from './varint.ts';
 
@@ -58,7 +58,7 @@ class Fields {
 
   value(): SqlValue {
     const { record, type, start, end } = this;
-    if (this.isText) return record.toString('utf8', start, end);
+    if (this.isText) return textValue(record, start, end);
     if (type >= serialType.firstBlob) return Buffer.from(record.subarray(start, end));
     if (type === serialType.zero) return 0n;
     if (type === serialType.one) return 1n;

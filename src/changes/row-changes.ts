@@ -1,5 +1,5 @@
 import type { BtreePage } from './btree-page.ts';
-import { isSameValue, type RowChange, type SqlValue } from './change.ts';
+import { isSameValue, type RowChange, type SqlValue, sizeOfRow } from './change.ts';
 import { Cursor } from './cursor.ts';
 import type { DatabaseFile } from './database-file.ts';
 import type { PageParents } from './page-parents.ts';
@@ -41,21 +41,13 @@ function* deletesFirst(versions: Comparison, pair: TablePair): Generator<RowChan
     if (step === undefined || step instanceof Promise || step.op === 'delete') yield step;
     else if (heldBytes <= mostHeldBytes) {
       held.push(step);
-      heldBytes += sizeOf(step.old) + sizeOf(step.new);
+      heldBytes += sizeOfRow(step.old) + sizeOfRow(step.new);
     }
   }
   if (heldBytes <= mostHeldBytes) return yield* held;
   for (const step of inOrderOfTree(versions, pair)) {
     if (step === undefined || step instanceof Promise || step.op !== 'delete') yield step;
   }
-}
-
-function sizeOf(row: Row = []): number {
-  let bytes = 0;
-  for (const value of row) {
-    bytes += typeof value === 'string' || value instanceof Uint8Array ? 32 + value.length : 32;
-  }
-  return bytes;
 }
 
 /** Merges both trees by their keys, so that rows which have only moved to another page cancel out. */
@@ -128,7 +120,7 @@ function updateOf(pair: TablePair, old: Row, now: Row, rowid: bigint): RowChange
 }
 
 function changeOf(
-  { name, definition }: TablePair,
+  { name, definition, scope }: TablePair,
   old: Row | undefined,
   now: Row | undefined,
   rowid: bigint,
@@ -138,7 +130,7 @@ function changeOf(
   // SQLite allows any number of rows with a NULL in a primary key that is not the rowid.
   const hasKey = key.length > 0 && !key.includes(null);
   const hasOwnRowid = definition.order === undefined && definition.rowidColumn === undefined;
-  return {
+  const change = {
     op: opOf(old, now),
     table: name,
     columns: definition.columnNames,
@@ -148,6 +140,7 @@ function changeOf(
     new: now,
     rowid: hasKey && hasOwnRowid ? rowid : undefined,
   };
+  return scope === undefined ? change : { ...change, scope };
 }
 
 function opOf(old: Row | undefined, now: Row | undefined): RowChange['op'] {

@@ -1,7 +1,10 @@
-import type { SchemaChange } from './change.ts';
+import type { SchemaChange, Scope } from './change.ts';
+import { type Evidence, type KeptTable, keptTables } from './kept-tables.ts';
+import type { Wait } from './pages.ts';
 import type { SchemaEntry } from './schema.ts';
-import { alteredPair, columnChangesOf, type TablePair, unalteredPair } from './table-pair.ts';
-import { foldedName } from './tokens.ts';
+import { columnChangesOf, type TablePair, unalteredPair } from './table-pair.ts';
+import { mentions } from './table-text.ts';
+import { foldedName, tokensOf } from './tokens.ts';
 
 /** The way from one schema to another, in an order in which a copy can follow it. */
 export interface SchemaPlan {
@@ -16,69 +19,155 @@ export interface SchemaPlan {
 /** Each may depend on those before it. */
 const types = ['table', 'index', 'view', 'trigger'] as const;
 
-export function planSchemaChanges(
+/** The plan that fills an empty database. */
+export function* planCreation(entries: readonly SchemaEntry[]): Generator<Wait, SchemaPlan> {
+  const creates = entries
+    .filter(({ isInternal }) => !isInternal)
+    .map((one) => changeOf('create', one));
+  const pairs: TablePair[] = [];
+  for (const table of entries.filter(({ hasRows }) => hasRows)) {
+    pairs.push(unalteredPair(table, 0, table.root));
+    yield;
+  }
+  return ordered(creates, pairs);
+}
+
+/** The plan between two versions. It includes the fallbacks for copies that have only some of the tables: see `Scope`. */
+export function* planSchemaChanges(
   before: readonly SchemaEntry[],
   after: readonly SchemaEntry[],
-): SchemaPlan {
-  const oldEntries = new Map(before.map((entry) => [idOf(entry), entry]));
-  const newIds = new Set(after.map(idOf));
-  const gone = before.filter((entry) => !newIds.has(idOf(entry)));
-  /** The entries of both versions that are neither dropped nor created. */
-  const kept = new Set<SchemaEntry>();
-  const alters: SchemaChange[] = [];
+  evidence: Evidence,
+): Generator<Wait, SchemaPlan> {
+  const tables = yield* keptTables(before.filter(isOrdinary), after.filter(isOrdinary), evidence);
+  const previous = keptEntries(before, after, tables);
+  const kept = new Set(previous.values());
+  const keptByEntry = new Map(tables.map((table) => [table.after, table]));
+  const gone = before.filter((entry) => !kept.has(entry));
+  const changes = gone.filter(({ isInternal }) => !isInternal).map((one) => changeOf('drop', one));
   const pairs: TablePair[] = [];
   for (const entry of after) {
-    const old = oldEntries.get(idOf(entry)) ?? gone.find((one) => wasRenamed(one, entry));
-    if (old?.sql === entry.sql) {
-      kept.add(old).add(entry);
-      if (entry.hasRows) pairs.push(unalteredPair(entry, old.root, entry.root));
+    const [old, table] = [previous.get(entry), keptByEntry.get(entry)];
+    if (old === undefined && !entry.isInternal) changes.push(changeOf('create', entry));
+    if (table !== undefined) {
+      const plan = planForKept(table, previous);
+      changes.push(...plan.changes);
+      pairs.push(...plan.pairs);
     } else if (entry.hasRows) {
-      const pair = old?.hasRows ? alteredPair(old, entry) : undefined;
-      pairs.push(pair ?? unalteredPair(entry, 0, entry.root));
-      if (old === undefined || pair === undefined) continue;
-      kept.add(old).add(entry);
-      const renaming = old.name === entry.name ? {} : { oldName: old.name };
-      alters.push({ ...changeOf('alter', entry), ...renaming, ...columnChangesOf(pair) });
+      pairs.push(unalteredPair(entry, old?.root ?? 0, entry.root));
+      yield;
     }
   }
   // No drop is reported for a table of SQLite, so its rows are deleted.
   for (const entry of gone) {
     if (entry.isInternal && entry.hasRows) pairs.push(unalteredPair(entry, entry.root, 0));
   }
-  // A dropped table or view takes its indexes and triggers along, even if the new one has the same.
-  const droppedOwners = new Set(
-    before
-      .filter((entry) => !kept.has(entry) && (entry.type === 'table' || entry.type === 'view'))
-      .map(({ name }) => foldedName(name)),
+  return ordered(changes, pairs);
+}
+
+function isOrdinary({ hasRows, isInternal, shadowOf }: SchemaEntry): boolean {
+  return hasRows && !isInternal && shadowOf === undefined;
+}
+
+/** The old entry for each new one that a copy neither drops nor creates. */
+function keptEntries(
+  before: readonly SchemaEntry[],
+  after: readonly SchemaEntry[],
+  tables: readonly KeptTable[],
+): Map<SchemaEntry, SchemaEntry> {
+  const previous = new Map(tables.map((table) => [table.after, table.before]));
+  const idOf = ({ name, shadowOf, sql, type }: SchemaEntry): string =>
+    JSON.stringify([type, name, shadowOf, sql]);
+  const oldEntries = new Map(before.map((entry) => [idOf(entry), entry]));
+  /** The renamed columns of each table or view that stays under its name. */
+  const owners = new Map<string, readonly string[]>();
+  for (const {
+    after: { name },
+    alteration,
+    before: old,
+  } of tables) {
+    const renamed = alteration?.renamedColumns.map(({ oldName }) => oldName) ?? [];
+    if (old.name === name) owners.set(foldedName(name), renamed);
+  }
+  // SQLite refuses these alterations while any view or trigger refers to something that is missing, as it may be in a copy.
+  const checksSchema = tables.some(
+    ({ alteration, needs }) =>
+      needs.length > 0 ||
+      (alteration && alteration.renamedColumns.length + alteration.droppedColumns.length > 0),
   );
-  const isReported = (entry: SchemaEntry): boolean =>
-    !entry.isInternal &&
-    (!kept.has(entry) || (entry.type !== 'table' && droppedOwners.has(foldedName(entry.table))));
-  const drops = inOrder(before.filter(isReported)).map((entry) => changeOf('drop', entry));
-  const creates = inOrder(after.filter(isReported)).map((entry) => changeOf('create', entry));
+  for (const entry of inOrder(after.filter((one) => !isOrdinary(one)))) {
+    const { name, shadowOf, sql, table, type } = entry;
+    const old = oldEntries.get(idOf(entry));
+    if (old === undefined || (checksSchema && (type === 'view' || type === 'trigger'))) continue;
+    // A dropped table or view takes along its indexes, triggers and shadow tables, even if the new one has the same.
+    const owner = type === 'index' || type === 'trigger' ? table : shadowOf;
+    const renamed = owner === undefined ? [] : owners.get(foldedName(owner));
+    if (renamed === undefined || (renamed.length > 0 && mentions(tokensOf(sql), renamed))) continue;
+    previous.set(entry, old);
+    if (type === 'table' || type === 'view') owners.set(foldedName(name), []);
+  }
+  return previous;
+}
+
+function planForKept(
+  { after, alteration, before, needs, pair }: KeptTable,
+  previous: ReadonlyMap<SchemaEntry, SchemaEntry>,
+): { changes: SchemaChange[]; pairs: TablePair[] } {
+  if (alteration === undefined || before.sql === after.sql) return { changes: [], pairs: [pair] };
+  const alter = {
+    ...changeOf('alter', after),
+    ...(before.name !== after.name && { oldName: before.name }),
+    ...columnChangesOf(pair),
+    statements: alteration.statements,
+  };
+  if (needs.length === 0) return { changes: [alter], pairs: [pair] };
+  const scope: Scope = { tables: [after.name], needs };
+  const [leaving, entering] = [before, after].map(
+    ({ name }): Scope => ({ tables: [name], needs, isFallback: true }),
+  );
+  const indexes = [...previous.keys()].filter(
+    ({ isInternal, table, type }) =>
+      type === 'index' && !isInternal && foldedName(table) === foldedName(after.name),
+  );
   return {
-    beforeRows: [...drops.reverse(), ...alters, ...creates.filter(({ type }) => type === 'table')],
+    changes: [
+      { ...alter, scope },
+      ...[before, ...indexes].map((entry) => changeOf('drop', entry, leaving)),
+      ...[after, ...indexes].map((entry) => changeOf('create', entry, entering)),
+    ],
+    pairs: [
+      { ...pair, scope },
+      { ...unalteredPair(after, 0, after.root), scope: entering },
+    ],
+  };
+}
+
+function ordered(changes: readonly SchemaChange[], pairs: readonly TablePair[]): SchemaPlan {
+  const all = (wanted: SchemaChange['op']) => inOrder(changes.filter(({ op }) => op === wanted));
+  const creates = all('create');
+  // A virtual table cannot be dropped once its shadow tables are gone, so those come last here, too.
+  const drops = all('drop')
+    .reverse()
+    .sort((a, b) => Number('shadowOf' in a) - Number('shadowOf' in b));
+  return {
+    beforeRows: [...drops, ...all('alter'), ...creates.filter(({ type }) => type === 'table')],
     pairs,
     afterRows: creates.filter(({ type }) => type !== 'table'),
   };
 }
 
-function idOf({ type, name }: SchemaEntry): string {
-  return `${type} ${name}`;
+/** Shadow tables follow the virtual tables, which VACUUM moves to the end of the schema. */
+function inOrder<T extends Pick<SchemaEntry, 'type'> & { readonly shadowOf?: string | undefined }>(
+  items: readonly T[],
+): T[] {
+  const rank = ({ shadowOf, type }: T): number =>
+    2 * types.indexOf(type) + Number(shadowOf !== undefined);
+  return items.toSorted((a, b) => rank(a) - rank(b));
 }
 
-/** A new table can get the root of a dropped one, so the columns must fit, too. */
-function wasRenamed(old: SchemaEntry, entry: SchemaEntry): boolean {
-  if (old.root !== entry.root || !old.hasRows || !entry.hasRows) return false;
-  if (old.isInternal || entry.isInternal) return false;
-  const names = entry.definition.columnNames;
-  return old.definition.columnNames.every((name, index) => name === names[index]);
-}
-
-function inOrder(entries: readonly SchemaEntry[]): SchemaEntry[] {
-  return entries.toSorted((a, b) => types.indexOf(a.type) - types.indexOf(b.type));
-}
-
-function changeOf(op: SchemaChange['op'], { type, name, table, sql }: SchemaEntry): SchemaChange {
-  return { op, type, name, table, sql };
+function changeOf(op: SchemaChange['op'], entry: SchemaEntry, scope = entry.scope): SchemaChange {
+  const { name, shadowOf, sql, table, type } = entry;
+  const change = { op, type, name, table, sql, ...(scope && { scope }) };
+  if (shadowOf === undefined) return change;
+  // In SQLite, creating the virtual table has already created its shadow tables.
+  return { ...change, shadowOf, sql: sql.replace(/^CREATE TABLE /, '$&IF NOT EXISTS ') };
 }

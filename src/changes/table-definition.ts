@@ -1,6 +1,8 @@
 import type { SqlValue } from './change.ts';
 import { type Affinity, affinityOf, defaultValue } from './default-value.ts';
+import { DamagedDatabaseError } from './pages.ts';
 import { type FieldOrder, valuesOf } from './record.ts';
+import { type DeclaredColumn, declaredColumn, isTableConstraint } from './table-text.ts';
 import { behind, foldedName, itemsOf, type Token, tokensOf } from './tokens.ts';
 
 /** A column that is stored: any but a virtual generated one. */
@@ -27,36 +29,42 @@ export interface TableDefinition {
   readonly order: readonly FieldOrder[] | undefined;
 }
 
-interface DeclaredColumn {
-  readonly name: string;
-  readonly type: readonly Token[];
-  readonly constraints: readonly Token[];
-}
+/**
+ * Asks SQLite by which fields it sorts a table WITHOUT ROWID. `column` counts all declared columns. Returns undefined if SQLite cannot read the
+ * definition.
+ */
+export type StoredKeyOf = (
+  table: string,
+  sql: string,
+) => readonly (FieldOrder & { readonly column: number })[] | undefined;
 
-interface KeyTerm extends FieldOrder {
-  readonly column: number;
-}
-
-const tableConstraint = /^(CONSTRAINT|PRIMARY|UNIQUE|CHECK|FOREIGN)$/;
-const columnConstraint =
-  /^(CONSTRAINT|PRIMARY|UNIQUE|CHECK|NOT|NULL|DEFAULT|COLLATE|REFERENCES|DEFERRABLE|GENERATED|AS)$/;
-
-/** Reads a statement that SQLite has accepted. Any other text gives some definition, and no error. */
-export function tableDefinitionOf(sql: string): TableDefinition {
+/**
+ * Reads a statement that SQLite has accepted. Other text gives some definition, unless it says WITHOUT ROWID.
+ * @throws DamagedDatabaseError
+ */
+export function tableDefinitionOf(
+  table: string,
+  sql: string,
+  storedKeyOf: StoredKeyOf,
+): TableDefinition {
   const tokens = tokensOf(sql);
   const body = tokens.findIndex(({ inner }) => inner !== undefined);
   const options = tokens.slice(body + 1).map(({ word }) => word);
   const items = itemsOf(tokens[body]?.inner ?? []);
-  const isConstraint = (item: Token[]): boolean => tableConstraint.test(item[0]?.word ?? '');
-  const declared = items.filter((item) => !isConstraint(item)).map(declaredColumn);
+  const declared = items.filter((item) => !isTableConstraint(item)).map(declaredColumn);
   const stored = declared.filter(({ constraints }) => {
     const generation = behind(constraints, 'AS');
     return generation.length === 0 || generation[1]?.word === 'STORED';
   });
-  const terms = keyTerms(stored, items.filter(isConstraint).flat());
-  const key = [...new Set(terms.map(({ column }) => column))];
-  const order = options.includes('WITHOUT') ? withoutRepetitions(terms) : undefined;
-  const leading = order?.map(({ column }) => column) ?? [];
+  const terms = declaredKey(stored, items.filter(isTableConstraint).flat());
+  const key = [...new Set(terms)];
+  const only = terms.length === 1 ? stored[key[0] ?? -1] : undefined;
+  const hasRowids = !options.includes('WITHOUT');
+  const order = hasRowids ? undefined : storedKeyOf(table, sql);
+  if (!hasRowids && order === undefined)
+    throw new DamagedDatabaseError(`SQLite cannot read the definition of ${table}`);
+  const leading =
+    order?.map(({ column }) => stored.indexOf(declared[column] as DeclaredColumn)) ?? [];
   const fields = [...leading, ...[...stored.keys()].filter((index) => !leading.includes(index))];
   const columns = stored.map(({ name, type, constraints }, index): Column => {
     const isAny = options.includes('STRICT') && isType(type, 'any');
@@ -66,14 +74,13 @@ export function tableDefinitionOf(sql: string): TableDefinition {
     const value = defaultValue(behind(own, 'DEFAULT'), affinity);
     return { name, affinity, defaultValue: value, field: fields.indexOf(index) };
   });
-  const only = order === undefined && terms.length === 1 ? key[0] : undefined;
   const taken = declared.map(({ name }) => foldedName(name));
   return {
     columns,
     columnNames: columns.map(({ name }) => name),
     key,
     keyNames: key.map((index) => columns[index]?.name ?? ''),
-    rowidColumn: only !== undefined && isRowid(stored[only]) ? columns[only] : undefined,
+    rowidColumn: hasRowids && isRowid(only) ? columns[key[0] ?? -1] : undefined,
     rowidNames: [['rowid', '_rowid_', 'oid'].find((name) => !taken.includes(name)) ?? 'rowid'],
     order,
   };
@@ -91,43 +98,21 @@ export function rowOf(table: TableDefinition, record: Buffer, rowid: bigint): Sq
   });
 }
 
-function declaredColumn([name, ...rest]: readonly Token[]): DeclaredColumn {
-  const found = rest.findIndex(({ word }) => columnConstraint.test(word));
-  const typeEnd = found < 0 ? rest.length : found;
-  return { name: name?.text ?? '', type: rest.slice(0, typeEnd), constraints: rest.slice(typeEnd) };
-}
-
-function keyTerms(columns: readonly DeclaredColumn[], constraints: readonly Token[]): KeyTerm[] {
-  const term = (column: number, tokens: readonly Token[], direction?: Token): KeyTerm => {
-    const [collation] = behind([...(columns[column]?.constraints ?? []), ...tokens], 'COLLATE');
-    const isDescending = direction?.word === 'DESC';
-    return { column, collation: foldedName(collation?.text ?? 'binary'), isDescending };
-  };
-  for (const [index, column] of columns.entries()) {
-    const [keyword, direction] = behind(column.constraints, 'PRIMARY');
-    if (keyword !== undefined) return [term(index, [], direction)];
-  }
-  const list = behind(constraints, 'PRIMARY')[1]?.inner;
-  const terms = (list === undefined ? [] : itemsOf(list)).map((item) => {
-    const [first, ...rest] = withoutParentheses(item);
-    const wanted = foldedName(first?.text ?? '');
+/** The columns of the primary key as it is written, as indexes of `columns`. A key may name a column twice. */
+function declaredKey(
+  columns: readonly DeclaredColumn[],
+  tableConstraints: readonly Token[],
+): number[] {
+  const own = columns.findIndex(({ constraints }) => behind(constraints, 'PRIMARY').length > 0);
+  if (own >= 0) return [own];
+  const terms = itemsOf(behind(tableConstraints, 'PRIMARY')[1]?.inner ?? []);
+  return terms.flatMap(([first]) => {
+    let token = first;
+    while (token?.inner !== undefined) [token] = token.inner;
+    const wanted = foldedName(token?.text ?? '');
     const column = columns.findIndex(({ name }) => foldedName(name) === wanted);
-    return term(column, rest, rest.at(-1));
+    return column < 0 ? [] : [column];
   });
-  return terms.filter(({ column }) => column >= 0);
-}
-
-function withoutParentheses(tokens: readonly Token[]): Token[] {
-  return tokens.flatMap((token) => (token.inner ? withoutParentheses(token.inner) : [token]));
-}
-
-/** A column that the key names twice is stored twice only with another collation. */
-function withoutRepetitions(terms: readonly KeyTerm[]): KeyTerm[] {
-  return terms.filter(
-    (term, at) =>
-      at ===
-      terms.findIndex((one) => one.column === term.column && one.collation === term.collation),
-  );
 }
 
 /** For the only column of a key. DESC in the column's own constraint makes an ordinary key: https://www.sqlite.org/lang_createtable.html#rowid */

@@ -1,4 +1,4 @@
-import { isSameValue, type SchemaChange, type SqlValue } from './change.ts';
+import { isSameValue, type SchemaChange, type Scope, type SqlValue } from './change.ts';
 import type { SchemaEntry } from './schema.ts';
 import { rowOf, type TableDefinition } from './table-definition.ts';
 
@@ -14,11 +14,12 @@ export interface TablePair {
   readonly sources: readonly number[] | undefined;
   /** The same record means the same row in both versions. */
   readonly hasSameLayout: boolean;
+  readonly scope: Scope | undefined;
 }
 
 /** The pair of a table whose definition stays. */
 export function unalteredPair(table: SchemaEntry, oldRoot: number, newRoot: number): TablePair {
-  const { name, definition } = table;
+  const { name, definition, scope } = table;
   return {
     name,
     oldRoot,
@@ -27,21 +28,20 @@ export function unalteredPair(table: SchemaEntry, oldRoot: number, newRoot: numb
     definition,
     sources: undefined,
     hasSameLayout: true,
+    scope,
   };
 }
 
-/**
- * The pages do not say which statements have altered a table, so the columns are matched by their names and places. A wrong guess costs only
- * changes of rows, because these are found under the same guess. Undefined: the key has changed, so rows cannot be matched.
- */
-export function alteredPair(before: SchemaEntry, after: SchemaEntry): TablePair | undefined {
+/** The pair of a table that ALTER TABLE has changed. Returns undefined if the key has changed, so that rows cannot be matched. */
+export function alteredPair(
+  before: SchemaEntry,
+  after: SchemaEntry,
+  renamed: readonly { readonly oldName: string; readonly name: string }[],
+): TablePair | undefined {
   const [old, now] = [before.definition, after.definition];
-  const sources = now.columns.map(({ name, affinity }, index) => {
-    const named = old.columnNames.indexOf(name);
-    const inPlace = old.columns[index];
-    if (named >= 0 || before.root !== after.root || inPlace?.affinity !== affinity) return named;
-    return now.columnNames.includes(inPlace.name) ? -1 : index;
-  });
+  const oldNames = new Map(renamed.map(({ name, oldName }) => [name, oldName]));
+  const oldIndexes = new Map(old.columnNames.map((name, index) => [name, index]));
+  const sources = now.columnNames.map((name) => oldIndexes.get(oldNames.get(name) ?? name) ?? -1);
   if (keyOf(old, (index) => index) !== keyOf(now, (index) => sources[index])) return undefined;
   const hasSameLayout = now.columns.every((column, index) => {
     const source = old.columns[sources[index] ?? -1];
@@ -57,6 +57,7 @@ export function alteredPair(before: SchemaEntry, after: SchemaEntry): TablePair 
     definition: now,
     sources,
     hasSameLayout,
+    scope: undefined,
   };
 }
 

@@ -8,24 +8,37 @@ export interface Token {
   /** A keyword in capitals, or a symbol. Empty for all that is quoted. */
   readonly word: string;
   readonly inner: readonly Token[] | undefined;
+  /** The place in the text. A pair of parentheses ends behind the closing one. */
+  readonly start: number;
+  readonly end: number;
 }
 
 export function tokensOf(sql: string): Token[] {
   const lexer = new SqlLexer(sql);
   const all: Token[] = [];
-  const open: Token[][] = [];
+  const open: { readonly outer: Token[]; readonly token: { end: number } }[] = [];
   let tokens = all;
   while (lexer.next()) {
     if (lexer.is(')')) {
-      tokens = open.pop() ?? all;
+      const closed = open.pop();
+      if (closed !== undefined) closed.token.end = lexer.end;
+      tokens = closed?.outer ?? all;
       continue;
     }
-    const { kind } = lexer;
+    const { end, kind, start } = lexer;
     const text = lexer.unquoted();
     const inner = lexer.is('(') ? [] : undefined;
-    tokens.push({ kind, text, word: kind === 'symbol' ? text : lexer.keyword(), inner });
+    const token = {
+      kind,
+      text,
+      word: kind === 'symbol' ? text : lexer.keyword(),
+      inner,
+      start,
+      end,
+    };
+    tokens.push(token);
     if (inner === undefined) continue;
-    open.push(tokens);
+    open.push({ outer: tokens, token });
     tokens = inner;
   }
   return all;

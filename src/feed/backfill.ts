@@ -5,7 +5,7 @@ import { anySignal } from '../base/signals.ts';
 import type { Server } from '../protocol/log.ts';
 import type { FeedLog, Range } from './feed-log.ts';
 import type { FeedFolder } from './folder.ts';
-import type { Outcome, Piece } from './pieces.ts';
+import { type Outcome, type Piece, requestFormats, supportOf } from './pieces.ts';
 import { DamagedFeedError, decodeRecords } from './record.ts';
 import type { Segment } from './segment.ts';
 
@@ -16,6 +16,8 @@ export interface BackfillDependencies {
   readonly dial: Dial;
   readonly folder: Pick<FeedFolder, 'newSegment'>;
   readonly historyOf: (database: string) => Promise<string>;
+  /** Called before a record of format 2 is stored. */
+  readonly onFormat2: () => void;
   /** Called when gaps have become smaller. */
   readonly onFilled: () => void;
 }
@@ -108,9 +110,6 @@ export class Backfill {
       return outcome;
     } catch (error) {
       if (!(error instanceof ClientError || error instanceof DamagedFeedError)) throw error;
-      // C servers and earlier releases do not know the request.
-      const isRefusal = 'code' in error && (error.code === 'refused' || error.code === 'protocol');
-      if (isRefusal && connection !== undefined) return 'lacking';
       this.#silent.add(address);
       return 'behind';
     } finally {
@@ -120,19 +119,22 @@ export class Backfill {
 
   /** Copies the part of the gap that the other server has in one segment. */
   async #copy(connection: Connection, log: FeedLog, gap: Range): Promise<Outcome> {
-    const { folder, historyOf } = this.#deps;
+    const { folder, historyOf, onFormat2 } = this.#deps;
     const history = await historyOf(log.database);
+    const support = await supportOf(connection, this.#within(answerWithinMs));
+    if (support === 'none') return 'lacking';
+    const format = requestFormats[support === 'older' ? 1 : 2];
     const ask = (segment: number, offset: number): Promise<Piece> => {
       const place = { filename: log.database, history, index: gap.to, segment, offset };
-      const signal = this.#within(answerWithinMs);
-      return connection.ask({ kind: 'changes', format: 0n, ...place }, 'changes', signal);
+      const request = { kind: 'changes', format, ...place } as const;
+      return connection.ask(request, 'changes', this.#within(answerWithinMs));
     };
     const first = await ask(0, 0);
     if (first.outcome !== 'found') return first.outcome as Outcome;
     const from = Math.max(first.from, gap.from);
     const copy = folder.newSegment({ from, to: gap.to, mark: first.mark });
     try {
-      for (let piece = first, offset = 0; await copyPiece(piece, copy); ) {
+      for (let piece = first, offset = 0; await copyPiece(piece, copy, onFormat2); ) {
         offset += piece.records.length;
         piece = await ask(first.segment, offset);
         if (piece.segment !== first.segment) await copy.remove();
@@ -153,10 +155,15 @@ export class Backfill {
 }
 
 /** Appends the records that belong to the range of `copy`. Returns whether more of them may follow. */
-async function copyPiece({ records: bytes }: Piece, copy: Segment): Promise<boolean> {
+async function copyPiece(
+  { records: bytes }: Piece,
+  copy: Segment,
+  onFormat2: () => void,
+): Promise<boolean> {
   const records = decodeRecords(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
   for (const record of records) {
     if (record.index > copy.to) return false;
+    if (record.format === 2) onFormat2();
     if (record.index > copy.from) await copy.append(record);
     else [copy.mark, copy.lastMark] = [record.mark, record.mark];
   }

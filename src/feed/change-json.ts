@@ -1,7 +1,16 @@
-import { jsonText } from '../base/json.ts';
-import type { Change, RowChange, SchemaChange, SqlValue } from '../changes/change.ts';
+import { escapedBreaks, jsonText } from '../base/json.ts';
+import {
+  type Change,
+  type OmittedRows,
+  RawText,
+  type RowChange,
+  type SchemaChange,
+  type SqlValue,
+} from '../changes/change.ts';
 import { jsonOf, jsonString } from '../formats/cells.ts';
 import { enclosed, joined, PIECE_LENGTH, type Text } from '../formats/long-text.ts';
+import type { StoredFormat } from './record.ts';
+import { blobMark, rawTextMark } from './value-marks.ts';
 
 /** The last event of a database. */
 export interface DatabaseDrop {
@@ -13,36 +22,36 @@ export interface DatabaseDrop {
 /** One element of `changes` in a line of the feed. */
 export type FeedEvent = Change | DatabaseDrop;
 
-/** An event as readers get it. Values are written as in the answers to SQL. */
-export function eventJson(event: FeedEvent): Text {
-  if (!('type' in event)) return rowJson(event);
-  return event.type === 'database' ? JSON.stringify(event) : schemaJson(event);
+/** An event as a record stores it. */
+export function eventJson(event: Exclude<FeedEvent, OmittedRows>, format: StoredFormat): Text {
+  const valueJson = format === 1 ? plainJson : markedJson;
+  if (!('type' in event)) return rowJson(event, valueJson);
+  return event.type === 'database'
+    ? escapedBreaks(JSON.stringify(event))
+    : schemaJson(event, valueJson);
 }
 
-function rowJson(change: RowChange): Text {
+type ValueJson = (value: SqlValue) => Text;
+
+function rowJson(change: RowChange, valueJson: ValueJson): Text {
   const { columns, key, keyColumns, op, rowid, table } = change;
-  const members = [
-    objectJson(
-      `{"table":${shortJson(table) ?? jsonText(table)},"op":"${op}","key":`,
-      keyColumns,
-      key,
-    ),
-  ];
+  const opening = `{"table":${shortJson(table) ?? jsonText(table)},"op":"${op}","key":`;
+  const members = [objectJson(opening, keyColumns, key, valueJson)];
   if (rowid !== undefined) members.push(`"rowid":${rowid}`);
-  if (change.old !== undefined) members.push(objectJson('"old":', columns, change.old));
-  if (change.new !== undefined) members.push(objectJson('"new":', columns, change.new));
+  if (change.old !== undefined) members.push(objectJson('"old":', columns, change.old, valueJson));
+  if (change.new !== undefined) members.push(objectJson('"new":', columns, change.new, valueJson));
   return enclosed('', joined(members, ','), '}');
 }
 
-function schemaJson(change: SchemaChange): Text {
-  const { addedColumns, droppedColumns, name, oldName, op, renamedColumns, sql, table, type } =
-    change;
-  const plain = JSON.stringify({ op, type, name, table, sql, oldName, droppedColumns });
-  const members: Text[] = [plain.slice(0, -1)];
+function schemaJson(change: SchemaChange, valueJson: ValueJson): Text {
+  const { op, type, name, table, sql, shadowOf, statements } = change;
+  const { oldName, renamedColumns, addedColumns, droppedColumns } = change;
+  const plain = { op, type, name, table, sql, shadowOf, oldName, droppedColumns, statements };
+  const members: Text[] = [escapedBreaks(JSON.stringify(plain)).slice(0, -1)];
   for (const [member, pairs] of Object.entries({ renamedColumns, addedColumns })) {
     if (pairs === undefined) continue;
     const [names, values] = [pairs.map((pair) => pair[0]), pairs.map((pair) => pair[1])];
-    members.push(objectJson(`"${member}":`, names, values));
+    members.push(objectJson(`"${member}":`, names, values, valueJson));
   }
   return enclosed('', joined(members, ','), '}');
 }
@@ -50,7 +59,12 @@ function schemaJson(change: SchemaChange): Text {
 /** The names of columns as JSON, each with its colon. All rows of a table share the array of names. */
 const labelsByNames = new WeakMap<readonly string[], readonly string[]>();
 
-function objectJson(opening: string, names: readonly string[], values: readonly SqlValue[]): Text {
+function objectJson(
+  opening: string,
+  names: readonly string[],
+  values: readonly SqlValue[],
+  valueJson: ValueJson,
+): Text {
   let labels = labelsByNames.get(names);
   if (labels === undefined) {
     labels = names.map((name) => `${jsonText(name)}:`);
@@ -59,7 +73,7 @@ function objectJson(opening: string, names: readonly string[], values: readonly 
   let text = `${opening}{`;
   for (const [at, label] of labels.entries()) {
     const value = valueJson(values[at] ?? null);
-    if (typeof value !== 'string') return longObjectJson(opening, labels, values);
+    if (typeof value !== 'string') return longObjectJson(opening, labels, values, valueJson);
     text += at === 0 ? label + value : `,${label}${value}`;
   }
   return `${text}}`;
@@ -69,14 +83,23 @@ function longObjectJson(
   opening: string,
   labels: readonly string[],
   values: readonly SqlValue[],
+  valueJson: ValueJson,
 ): Text {
   const members = labels.map((label, at) => enclosed(label, valueJson(values[at] ?? null), ''));
   return enclosed(`${opening}{`, joined(members, ','), '}');
 }
 
-function valueJson(value: SqlValue): Text {
+function markedJson(value: SqlValue): Text {
+  if (typeof value !== 'object' || value === null) return plainJson(value);
+  if (value instanceof RawText) return enclosed(rawTextMark, plainJson(value.bytes), '');
+  return enclosed(blobMark, plainJson(value), '');
+}
+
+/** A value as in the answers to SQL. */
+function plainJson(value: SqlValue): Text {
   if (value === null || typeof value === 'bigint') return String(value);
   if (typeof value === 'string') return shortJson(value) ?? jsonString(value);
+  if (value instanceof RawText) return jsonString(value.toString());
   return jsonOf(typeof value === 'number' ? { type: 'float', value } : { type: 'blob', value });
 }
 

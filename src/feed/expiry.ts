@@ -18,6 +18,11 @@ export function segmentLimits({ keepMs, maxBytes }: Retention): SegmentLimits {
   return { bytes, spanMs: keepMs * segmentShare };
 }
 
+/** Renaming a large table must not push all other commits out of the feeds. */
+export function maxFallbackBytes({ maxBytes }: Retention): number {
+  return maxBytes / 8;
+}
+
 /** Removes the segments that are too old, and then the oldest ones of all databases until the rest fits. */
 export function expire(logs: readonly FeedLog[], retention: Retention, nowMs: number): void {
   let bytes = 0;

@@ -1,3 +1,4 @@
+import type { StoredKeyOf } from '../changes/table-definition.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Commit } from '../replica/commit-stream.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
@@ -17,6 +18,7 @@ export interface FeedDependencies extends Omit<RecorderDependencies, 'onProgress
 export class Feed {
   readonly log: FeedLog;
   readonly recorder: Recorder;
+  readonly storedKeyOf: StoredKeyOf;
   readonly audience = new Audience<Promise<Batch | undefined>>(() => this.log.end);
   /**
    * `stored`: read from the disk, and the databases are not restored yet. `resuming`: the log may have records that a start will find again.
@@ -27,6 +29,7 @@ export class Feed {
 
   constructor(deps: FeedDependencies) {
     this.log = deps.log;
+    this.storedKeyOf = deps.storedKeyOf;
     this.#machine = deps.machine;
     this.recorder = new Recorder({ ...deps, onProgress: () => this.audience.showSoon() });
   }

@@ -1,5 +1,6 @@
 import type { Index } from '../base/ids.ts';
 import type { Logger } from '../base/logger.ts';
+import type { StoredKeyOf } from '../changes/table-definition.ts';
 import { seldom } from '../operations/observe/warnings.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
@@ -9,11 +10,12 @@ import type { Commit, CommitSubscriber } from '../replica/commit-stream.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
 import { Backfill, type BackfillDependencies } from './backfill.ts';
 import { historyOf } from './cursor.ts';
-import { expire, type Retention, segmentLimits } from './expiry.ts';
+import { expire, maxFallbackBytes, type Retention, segmentLimits } from './expiry.ts';
 import { Feed } from './feed.ts';
 import { FeedLog } from './feed-log.ts';
 import { FeedFolder, type OpenFeed } from './folder.ts';
-import { noPiece, type Piece, pieceOf } from './pieces.ts';
+import { FormatChoice } from './format-choice.ts';
+import { noPiece, type Piece, pieceOf, requestFormats } from './pieces.ts';
 
 /** The dependencies of `Feeds`. */
 export interface FeedsDependencies extends Pick<BackfillDependencies, 'dial' | 'others'> {
@@ -21,6 +23,7 @@ export interface FeedsDependencies extends Pick<BackfillDependencies, 'dial' | '
   readonly directory: string;
   readonly retention: Retention;
   readonly machine: SqlStateMachine;
+  readonly storedKeyOf: StoredKeyOf;
   /** The name of the cluster. Undefined: it has none. */
   readonly cluster: () => Promise<string | undefined>;
   readonly logger: Logger;
@@ -32,6 +35,7 @@ const upkeepMs = 500;
 /** The feeds of all databases of this server. Each server records them by itself, from the commits that it applies. */
 export class Feeds implements CommitSubscriber {
   readonly backfill: Backfill;
+  readonly choice: FormatChoice;
   readonly #deps: FeedsDependencies;
   readonly #folder: FeedFolder;
   readonly #feeds = new Map<string, Feed>();
@@ -40,24 +44,35 @@ export class Feeds implements CommitSubscriber {
 
   /** Reads the stored feeds, and subscribes to the commits. Call this before Raft loads its log. */
   static async open(deps: FeedsDependencies): Promise<Feeds> {
-    const feeds = new Feeds(deps);
-    for (const stored of await feeds.#folder.load()) feeds.#add(stored);
+    const onFailure = seldom((path: string, err: unknown) =>
+      deps.logger.warn({ err, path }, 'a file of the change feed has failed'),
+    );
+    const folder = new FeedFolder(deps.directory, onFailure);
+    const storedFeeds = await folder.load();
+    const feeds = new Feeds(deps, folder);
+    for (const stored of storedFeeds) feeds.#add(stored);
     deps.machine.commits.subscribe(feeds);
     deps.machine.listen({ followingEnded: () => feeds.#pause() });
     return feeds;
   }
 
-  private constructor(deps: FeedsDependencies) {
+  private constructor(deps: FeedsDependencies, folder: FeedFolder) {
     this.#deps = deps;
-    const onFailure = seldom((path: string, err: unknown) =>
-      deps.logger.warn({ err, path }, 'a file of the change feed has failed'),
+    this.#folder = folder;
+    const onUpgrade = (): void => {
+      folder.format = 2;
+      void this.#save();
+    };
+    this.choice = new FormatChoice(
+      { dial: deps.dial, others: deps.others, onUpgrade },
+      folder.format,
     );
-    this.#folder = new FeedFolder(deps.directory, onFailure);
     this.backfill = new Backfill({
       dial: deps.dial,
       others: deps.others,
       folder: this.#folder,
       historyOf: (database) => this.historyOf(database),
+      onFormat2: () => this.choice.upgrade(),
       onFilled: () => void this.#save(),
     });
   }
@@ -75,7 +90,11 @@ export class Feeds implements CommitSubscriber {
 
   /** Answers another server that lacks a range. */
   async piece(question: RequestOf<'changes'>): Promise<Piece> {
-    const { filename, history, index } = question;
+    const { filename, format, history, index } = question;
+    const isUpgraded = this.choice.format === 2;
+    if (filename === '') return noPiece(isUpgraded ? 'upgraded' : 'ready');
+    // A member that has gone back to release 0.2.0 could not read the records.
+    if (isUpgraded && format === requestFormats[1]) return noPiece('lacking');
     if (this.#deps.machine.appliedIndex < index) return noPiece('behind');
     // A new member may get its snapshot before it learns the name of the cluster. It must not give up the range for that.
     if (history !== (await this.historyOf(filename))) return noPiece('behind');
@@ -118,7 +137,7 @@ export class Feeds implements CommitSubscriber {
   /** Call this after Raft has stopped. Resolves when no file is written any more. */
   async stop(): Promise<void> {
     clearInterval(this.#upkeep);
-    await this.backfill.stop();
+    await Promise.all([this.backfill.stop(), this.choice.settled()]);
     for (const { recorder } of this.#feeds.values()) await recorder.stop();
     await this.#save();
   }
@@ -146,11 +165,14 @@ export class Feeds implements CommitSubscriber {
   }
 
   #add(stored: OpenFeed): Feed {
-    const { logger, machine, retention } = this.#deps;
+    const { logger, machine, retention, storedKeyOf } = this.#deps;
     const database = textOfName(stored.database);
     const feed = new Feed({
       log: new FeedLog(this.#folder, segmentLimits(retention), stored),
       machine,
+      storedKeyOf,
+      choice: this.choice,
+      maxFallbackBytes: maxFallbackBytes(retention),
       onFailure: seldom((index: number, err: unknown) =>
         logger.error({ err, database, index }, 'the changes of a commit cannot be found'),
       ),
@@ -166,6 +188,7 @@ export class Feeds implements CommitSubscriber {
     for (const { log } of feeds) for (const segment of log.segments) segment.write();
     // Before the databases are restored, nobody knows which feeds are on.
     if (!machine.follows && machine.leadingTerm === undefined) return;
+    if (feeds.some(({ isOn }) => isOn)) this.choice.keepAsking();
     const logs = feeds.filter(({ state }) => state !== 'resuming').map(({ log }) => log);
     expire(logs, retention, Date.now());
     for (const feed of feeds) if (this.#isObsolete(feed)) this.#forget(feed);

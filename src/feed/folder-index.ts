@@ -2,20 +2,21 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { readOptional, replace } from '../storage/directory/app-files.ts';
 import { NodeDisk } from '../storage/disk/node-disk.ts';
-import { DamagedFeedError } from './record.ts';
+import { DamagedFeedError, type StoredFormat } from './record.ts';
 import type { SegmentState } from './segment.ts';
 
 /*
  * The folder `changes` of a data directory has the feeds of all databases:
  *
  *   1, 2, ...     the files of segments: see record.ts
- *   index.json    { "format": 1, "checksum": CRC-32 of the JSON text of `feeds`, "feeds": [StoredFeed, ...] }
+ *   index.json    { "format": 1 or 2, "checksum": CRC-32 of the JSON text of `feeds`, "feeds": [StoredFeed, ...] }
+ *
+ * Format 2 says that records may have format 2, and that all new ones will.
  *
  * The index is replaced before each snapshot and checkpoint, when all bytes that it names are durable. A start removes other files, and
  * finds the later commits again while it applies the log.
  */
 
-const format = 1;
 export const indexName = 'index.json';
 
 /** The feed of one database in the index. */
@@ -30,8 +31,14 @@ export interface StoredFeed {
   readonly segments: readonly SegmentState[];
 }
 
+/** The content of the index. */
+export interface FolderIndex {
+  readonly format: StoredFormat;
+  readonly feeds: readonly StoredFeed[];
+}
+
 /** Undefined: the folder has no index. @throws DamagedFeedError */
-export async function readIndex(folder: string): Promise<readonly StoredFeed[] | undefined> {
+export async function readIndex(folder: string): Promise<FolderIndex | undefined> {
   const text = await readOptional(join(folder, indexName));
   if (text === undefined) return undefined;
   let index: { format?: unknown; checksum?: unknown; feeds?: StoredFeed[] } | null;
@@ -40,15 +47,16 @@ export async function readIndex(folder: string): Promise<readonly StoredFeed[] |
   } catch {
     throw new DamagedFeedError('the index is no JSON');
   }
-  if (index?.format !== format) throw new DamagedFeedError('the index has an unknown format');
+  if (index?.format !== 1 && index?.format !== 2)
+    throw new DamagedFeedError('the index has an unknown format');
   if (index.feeds === undefined || index.checksum !== crc32(JSON.stringify(index.feeds))) {
     throw new DamagedFeedError('the index has a wrong checksum');
   }
-  return index.feeds;
+  return { format: index.format, feeds: index.feeds };
 }
 
 /** Resolves when the index is durable. */
-export async function writeIndex(folder: string, feeds: readonly StoredFeed[]): Promise<void> {
+export async function writeIndex(folder: string, { feeds, format }: FolderIndex): Promise<void> {
   const checksum = crc32(JSON.stringify(feeds));
   await replace(join(folder, indexName), `${JSON.stringify({ format, checksum, feeds })}\n`);
   await new NodeDisk().syncDirectory(folder);

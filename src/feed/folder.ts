@@ -4,7 +4,7 @@ import { changesFolderName } from '../storage/directory/file-names.ts';
 import { createFolder } from '../storage/disk/create-folder.ts';
 import { NodeDisk } from '../storage/disk/node-disk.ts';
 import { indexName, readIndex, type StoredFeed, writeIndex } from './folder-index.ts';
-import { DamagedFeedError } from './record.ts';
+import { DamagedFeedError, type StoredFormat } from './record.ts';
 import { Segment, type SegmentFolder, type SegmentState } from './segment.ts';
 
 /** A feed whose segments are open. */
@@ -18,6 +18,8 @@ const queueCount = 3;
 /** The folder with the feeds of a server: see folder-index.ts. A server whose databases never had a feed has none. */
 export class FeedFolder implements SegmentFolder {
   readonly onFailure: SegmentFolder['onFailure'];
+  /** The format of the index. Undefined while the folder has no feeds and no format has been chosen. */
+  format: StoredFormat | undefined;
   readonly #directory: string;
   readonly #path: string;
   readonly #queues: Promise<void>[] = [];
@@ -61,7 +63,7 @@ export class FeedFolder implements SegmentFolder {
     });
     const unused = new Set(await readdir(this.#path).catch(() => []));
     const feeds: OpenFeed[] = [];
-    for (const feed of stored ?? []) {
+    for (const feed of stored?.feeds ?? []) {
       const segments: Segment[] = [];
       for (const state of feed.segments) {
         this.#lastFile = Math.max(this.#lastFile, state.file);
@@ -74,6 +76,7 @@ export class FeedFolder implements SegmentFolder {
     if (stored !== undefined) unused.delete(indexName);
     for (const name of unused) await rm(join(this.#path, name), { recursive: true, force: true });
     this.#hasFeeds = feeds.length > 0;
+    if (this.#hasFeeds) this.format = stored?.format;
     return feeds;
   }
 
@@ -96,7 +99,7 @@ export class FeedFolder implements SegmentFolder {
     const lost = new Set(segments.filter(({ isRemoved }) => isRemoved).map(({ file }) => file));
     for (const feed of stored) feed.segments = feed.segments.filter(({ file }) => !lost.has(file));
     await this.create();
-    await writeIndex(this.#path, stored);
+    await writeIndex(this.#path, { format: this.format ?? 1, feeds: stored });
     if (!this.#hasFeeds) await new NodeDisk().syncDirectory(this.#directory);
     this.#hasFeeds = feeds.length > 0;
   }

@@ -32,7 +32,7 @@ export async function inspectFeeds(
   };
   const stored = await readIndex(folder).catch((error) => note(error, join(folder, indexName)));
   const feeds: FeedReport[] = [];
-  for (const { database, floor, segments } of stored ?? []) {
+  for (const { database, floor, segments } of stored?.feeds ?? []) {
     let bytes = 0;
     for (const segment of segments) {
       const path = join(folder, String(segment.file));

@@ -1,12 +1,13 @@
+import { assert } from '../base/assert.ts';
+import { jsonText } from '../base/json.ts';
 import { type Cursor, cursorText } from './cursor.ts';
-import { type TableFilter, wantedRuns } from './payload.ts';
+import { type Selection, type Shortfall, selectEvents } from './payload.ts';
 import { type FeedRecord, sizeOf } from './record.ts';
 
 /** How a reader wants its lines. */
-export interface LineFormat {
+export interface LineFormat extends Selection {
   /** Readers with the same key get the same bytes. */
   readonly key: string;
-  readonly isWanted: TableFilter;
   /** The text before and behind the JSON of a line. */
   readonly frame: (cursor: string | undefined) => readonly [opening: string, closing: string];
 }
@@ -25,22 +26,21 @@ export interface Batch extends Lines {
   readonly cursor: Cursor | undefined;
   /** The last transaction goes on in further records. */
   readonly isUnfinished: boolean;
+  /** Why the next record cannot be sent, if the batch ends for that reason. */
+  readonly shortfall: Shortfall | undefined;
 }
 
-const comma = Buffer.from(',');
-
-/** Tables are named as in SQL, where the case of ASCII letters does not count. Without a list, the counters of AUTOINCREMENT are left out. */
-export function tableFilter(tables: readonly string[] | undefined): TableFilter {
-  if (tables === undefined) return (table) => table !== 'sqlite_sequence';
-  const folded = (name: string): string => name.replace(/[A-Z]/g, (one) => one.toLowerCase());
-  const wanted = new Set(tables.map(folded));
-  return (table) => wanted.has(folded(table));
-}
-
-/** One line with the wanted events of a payload, also if there are none. */
-export function lineOf(format: LineFormat, cursor: Cursor | undefined, payload?: Buffer): Lines {
-  const runs = payload === undefined ? [] : wantedRuns(payload, format.isWanted);
-  return { bytes: Buffer.concat(piecesOf(format, cursor, Date.now(), runs)), count: 1 };
+/** One line with the wanted events of a payload in format 2, also if there are none. */
+export function lineOf(
+  format: LineFormat,
+  cursor: Cursor | undefined,
+  warnings: readonly string[],
+  payload?: Buffer,
+): Lines {
+  const events = payload === undefined ? [] : selectEvents(payload, 2, format);
+  assert(typeof events !== 'string', 'initial rows are complete');
+  const [opening, closing] = frameOf(format, cursor, Date.now(), warnings);
+  return { bytes: Buffer.concat([opening, ...events, closing]), count: 1 };
 }
 
 /** The lines of records. A transaction without wanted events has none. */
@@ -50,33 +50,41 @@ export function batchOf(
   records: readonly FeedRecord[],
 ): Batch {
   const pieces: Buffer[] = [];
-  let [count, recordBytes] = [0, 0];
+  let [count, recordBytes, isUnfinished] = [0, 0, false];
   let cursor: Cursor | undefined;
+  let shortfall: Shortfall | undefined;
   for (const record of records) {
     const { index, isFirst, isLast, mark, payload, timeMs } = record;
+    const events = selectEvents(payload, record.format, format);
+    if (typeof events === 'string') {
+      shortfall = events;
+      break;
+    }
     recordBytes += sizeOf(record);
+    isUnfinished = !isLast;
     if (isLast) cursor = { history, index, mark };
-    const runs = wantedRuns(payload, format.isWanted);
     // Earlier lines of the transaction count only with a cursor behind them.
-    if (runs.length === 0 && (isFirst || !isLast)) continue;
-    for (const piece of piecesOf(format, isLast ? cursor : undefined, timeMs, runs))
-      pieces.push(piece);
+    if (events.length === 0 && (isFirst || !isLast)) continue;
+    const [opening, closing] = frameOf(format, isLast ? cursor : undefined, timeMs);
+    pieces.push(opening);
+    for (const piece of events) pieces.push(piece);
+    pieces.push(closing);
     count++;
   }
-  const isUnfinished = records.at(-1)?.isLast === false;
-  return { bytes: Buffer.concat(pieces), count, recordBytes, cursor, isUnfinished };
+  return { bytes: Buffer.concat(pieces), count, recordBytes, cursor, isUnfinished, shortfall };
 }
 
-function piecesOf(
+/** The bytes of a line before and after its events. */
+function frameOf(
   { frame }: LineFormat,
   cursor: Cursor | undefined,
   timeMs: number,
-  runs: readonly Buffer[],
-): Buffer[] {
+  warnings: readonly string[] = [],
+): [Buffer, Buffer] {
   const text = cursor && cursorText(cursor);
   const [opening, closing] = frame(text);
-  const member = text === undefined ? '' : `"cursor":"${text}",`;
-  const head = `${opening}{${member}"time":"${new Date(timeMs).toISOString()}","changes":[`;
-  const events = runs.flatMap((run, at) => (at === 0 ? [run] : [comma, run]));
-  return [Buffer.from(head), ...events, Buffer.from(`]}${closing}`)];
+  let members = text === undefined ? '' : `"cursor":"${text}",`;
+  members += `"time":"${new Date(timeMs).toISOString()}",`;
+  if (warnings.length > 0) members += `"warnings":[${warnings.map(jsonText).join(',')}],`;
+  return [Buffer.from(`${opening}{${members}"changes":[`), Buffer.from(`]}${closing}`)];
 }

@@ -7,7 +7,7 @@ import type { Cursor } from './cursor.ts';
 import type { Feed } from './feed.ts';
 import { placeIn } from './feed-log.ts';
 import { type Batch, batchOf, type LineFormat, type Lines, lineOf } from './lines.ts';
-import { payloadsOf } from './payload.ts';
+import { payloadsOf, type Shortfall } from './payload.ts';
 import { decodeRecords } from './record.ts';
 import type { Segment } from './segment.ts';
 
@@ -15,7 +15,7 @@ import type { Segment } from './segment.ts';
 export class FeedEnd extends Error {
   override readonly name = 'FeedEnd';
   /** `foreign`: the cursor is of another history. `unavailable`: the range may be on a server that does not answer. */
-  readonly reason: 'expired' | 'foreign' | 'unavailable' | 'off' | 'dropped';
+  readonly reason: 'expired' | 'foreign' | 'unavailable' | 'off' | 'dropped' | Shortfall;
 
   constructor(reason: FeedEnd['reason']) {
     super(reason);
@@ -28,6 +28,8 @@ export interface FeedReaderDependencies {
   readonly feed: Feed;
   readonly backfill: Pick<Backfill, 'step'>;
   readonly format: LineFormat;
+  /** Sent with the first line. */
+  readonly warnings: () => Promise<readonly string[]>;
   /** Resolves when there is room for more. */
   readonly send: (lines: Lines) => Promise<void>;
   /** Called before each line without changes. Throws when this server may be cut off from its cluster. */
@@ -58,6 +60,7 @@ export class FeedReader {
   /** The client has some lines of a transaction, and no cursor for them. */
   #isInside = false;
   #sentAt = performance.now();
+  #warnings: readonly string[] = [];
   #isWoken = false;
   #resume: (() => void) | undefined;
 
@@ -77,7 +80,9 @@ export class FeedReader {
     const ticks = setInterval(wake, tickMs).unref();
     signal.addEventListener('abort', wake);
     try {
+      this.#warnings = await this.#deps.warnings();
       while (!(await this.#seek()) && this.#silentMs() < tickMs) await this.#untilWoken();
+      await this.#refuseUntyped();
       if (initial === undefined) await this.#sendHeartbeat();
       else await this.#sendRows(initial);
       initial?.image.release();
@@ -99,6 +104,13 @@ export class FeedReader {
     return performance.now() - this.#sentAt;
   }
 
+  /** Fails before the first line, and so with a status, if the next record is too old for a typed read. */
+  async #refuseUntyped(): Promise<void> {
+    const place = this.#deps.format.values === 'typed' ? this.#place : undefined;
+    const records = await place?.segment.read(place.offset, decodeRecords);
+    if (records?.[0]?.format === 1) throw new FeedEnd('untyped');
+  }
+
   /** Sends the next batch, or moves to the next segment. Returns false if there is nothing to do. */
   async #advance(): Promise<boolean> {
     const { feed } = this.#deps;
@@ -109,7 +121,10 @@ export class FeedReader {
       if (this.#cursor.index >= feed.audience.shownIndex) return false;
       const batch = await this.#read(segment, place.offset);
       if (batch === undefined) return true;
-      if (batch.recordBytes === 0) return false;
+      if (batch.recordBytes === 0) {
+        if (batch.shortfall !== undefined) throw new FeedEnd(batch.shortfall);
+        return false;
+      }
       place.offset += batch.recordBytes;
       this.#cursor = batch.cursor ?? this.#cursor;
       this.#isInside = batch.isUnfinished;
@@ -181,24 +196,29 @@ export class FeedReader {
   }
 
   async #sendRows({ image, withSchema }: InitialRows): Promise<void> {
-    const { format, signal } = this.#deps;
-    const content = contentOf(image, format.isWanted);
-    const payloads = payloadsOf(withSchema ? content : withoutSchema(content));
+    const { feed, format, signal } = this.#deps;
+    const content = contentOf(image, feed.storedKeyOf, format.isWanted);
+    const payloads = payloadsOf(withSchema ? content : withoutSchema(content), 2);
     for (let step = payloads.next(); ; step = payloads.next()) {
-      if (step.done === true) return this.#send(lineOf(format, this.#cursor, step.value));
+      if (step.done === true) return this.#sendLine(this.#cursor, step.value);
       const { value } = step;
       let pause: Promise<unknown> | undefined;
       if (typeof value === 'number') pause = giveWay(value);
-      else pause = value instanceof Promise ? value : this.#send(lineOf(format, undefined, value));
+      else pause = value instanceof Promise ? value : this.#sendLine(undefined, value);
       if (pause !== undefined) await pause;
       signal.throwIfAborted();
     }
   }
 
   #sendHeartbeat(): Promise<void> {
-    const { checkServer, format } = this.#deps;
-    checkServer();
-    return this.#send(lineOf(format, this.#isInside ? undefined : this.#cursor));
+    this.#deps.checkServer();
+    return this.#sendLine(this.#isInside ? undefined : this.#cursor);
+  }
+
+  #sendLine(cursor: Cursor | undefined, payload?: Buffer): Promise<void> {
+    const line = lineOf(this.#deps.format, cursor, this.#warnings, payload);
+    this.#warnings = [];
+    return this.#send(line);
   }
 
   async #send(lines: Lines): Promise<void> {

@@ -9,11 +9,14 @@ import { crc32 } from 'node:zlib';
  *   8  uint64  index of the entry that has committed the transaction
  *  16  uint64  its time, in milliseconds since 1970
  *  24  uint32  its mark: see cursor.ts
- *  28  uint32  1: the first record of the transaction, 2: the last one, 3: both
+ *  28  uint32  flags. 1: the first record of the transaction, 2: the last one, 4: the payload has format 2
  *  32          the payload: see payload.ts
  */
 
 export const headBytes = 32;
+
+/** Format 1 is that of release 0.2.0, and loses the types of some values. A file may have records of both formats. */
+export type StoredFormat = 1 | 2;
 
 /** One line of the feed. */
 export interface FeedRecord {
@@ -22,6 +25,7 @@ export interface FeedRecord {
   readonly mark: number;
   readonly isFirst: boolean;
   readonly isLast: boolean;
+  readonly format: StoredFormat;
   readonly payload: Buffer;
 }
 
@@ -36,7 +40,7 @@ export function encodeRecord(record: FeedRecord): Buffer {
   bytes.writeUIntLE(record.index, 8, 6);
   bytes.writeUIntLE(record.timeMs, 16, 6);
   bytes.writeUInt32LE(record.mark, 24);
-  bytes[28] = (record.isFirst ? 1 : 0) | (record.isLast ? 2 : 0);
+  bytes[28] = (record.isFirst ? 1 : 0) | (record.isLast ? 2 : 0) | (record.format === 2 ? 4 : 0);
   bytes.set(record.payload, headBytes);
   bytes.writeUInt32LE(crc32(bytes.subarray(4)), 0);
   return bytes;
@@ -69,6 +73,7 @@ export function decodeRecords(bytes: Buffer): FeedRecord[] {
       mark: bytes.readUInt32LE(at + 24),
       isFirst: (flags & 1) !== 0,
       isLast: (flags & 2) !== 0,
+      format: (flags & 4) === 0 ? 1 : 2,
       payload: bytes.subarray(at + headBytes, end),
     });
     at = end;

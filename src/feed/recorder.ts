@@ -1,16 +1,23 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ChangeFinder } from '../changes/change-finder.ts';
 import type { Wait } from '../changes/pages.ts';
+import type { StoredKeyOf } from '../changes/table-definition.ts';
 import { giveWay, STEP_WORK } from '../runtime/slices/time-slice.ts';
 import type { Image } from '../vfs/versions/image.ts';
 import type { FeedEvent } from './change-json.ts';
 import { markOf } from './cursor.ts';
 import type { FeedLog } from './feed-log.ts';
+import type { FormatChoice } from './format-choice.ts';
 import { payloadsOf, type Step } from './payload.ts';
+import type { StoredFormat } from './record.ts';
 
 /** The dependencies of `Recorder`. */
 export interface RecorderDependencies {
   readonly log: FeedLog;
+  readonly storedKeyOf: StoredKeyOf;
+  readonly choice: Pick<FormatChoice, 'ask' | 'format'>;
+  /** The most bytes of rows that one commit stores for readers into whose filter it renames a table. */
+  readonly maxFallbackBytes: number;
   /** Called when the log has grown, and when nothing is left to do. */
   readonly onProgress: () => void;
   /** Called when the changes of the entry `index` cannot be found. The log has a gap there. */
@@ -35,7 +42,7 @@ type Job = Generator<Step, void>;
 /** Turns the commits of one database into records, in their order. The work is done after the clients have their answers, in time slices. */
 export class Recorder {
   readonly #deps: RecorderDependencies;
-  readonly #finder = new ChangeFinder();
+  readonly #finder: ChangeFinder;
   readonly #jobs: Job[] = [];
   /** The version after the last recorded commit. Undefined: the recorder pauses. */
   #base: Image | undefined;
@@ -47,6 +54,7 @@ export class Recorder {
 
   constructor(deps: RecorderDependencies) {
     this.#deps = deps;
+    this.#finder = new ChangeFinder(deps.storedKeyOf);
   }
 
   /** The log has all commits of the database that this server has applied. */
@@ -74,7 +82,7 @@ export class Recorder {
 
   /** Records a commit that is told by one event. */
   recordEvent(entry: EntryTime, event: FeedEvent): void {
-    this.#add(this.#write(entry, [event]));
+    this.#add(this.#write(entry, () => [event]));
   }
 
   /** Resolves when the log has reached `index`, which must be the last applied entry. */
@@ -116,18 +124,30 @@ export class Recorder {
     const before = this.#base;
     if (before !== undefined) {
       const changed = image.changedSince(before.version);
-      yield* this.#write(entry, this.#finder.between(before, image, changed));
+      yield* this.#write(entry, (format) =>
+        this.#finder.between(
+          before,
+          image,
+          changed,
+          format === 1 ? undefined : this.#deps.maxFallbackBytes,
+        ),
+      );
     }
     this.#rebase(image);
   }
 
-  *#write({ index, time }: EntryTime, events: Iterable<FeedEvent | Wait>): Job {
-    const { log, onFailure, onProgress } = this.#deps;
+  *#write(
+    { index, time }: EntryTime,
+    eventsIn: (format: StoredFormat) => Iterable<FeedEvent | Wait>,
+  ): Job {
+    const { choice, log, onFailure, onProgress } = this.#deps;
     const mark = markOf(index, time);
     // Entries of C leaders have no time.
     const timeMs = time || Date.now();
-    const payloads = payloadsOf(events);
     try {
+      while (choice.format === undefined) yield choice.ask();
+      const { format } = choice;
+      const payloads = payloadsOf(eventsIn(format), format);
       for (let isFirst = true, isLast = false; !isLast; ) {
         const { done = false, value } = payloads.next();
         if (!(value instanceof Uint8Array)) {
@@ -135,7 +155,15 @@ export class Recorder {
           continue;
         }
         isLast = done;
-        const written = log.append({ index, timeMs, mark, isFirst, isLast, payload: value });
+        const written = log.append({
+          index,
+          timeMs,
+          mark,
+          isFirst,
+          isLast,
+          format,
+          payload: value,
+        });
         isFirst = false;
         if (written !== undefined) yield written;
       }

@@ -325,7 +325,7 @@ export const requestTable = {
   changes: {
     type: 18,
     schemas: [changesSchema],
-    doc: 'A server asks for records of a change feed that it lacks: of the segment with the entry `index`, from `offset` on if that is `segment`.',
+    doc: 'A server asks for records of a change feed that it lacks: of the segment with the entry `index`, from `offset` on if that is `segment`. `format` is 2 if both servers know format 2 of the records, and otherwise 0.',
     fields: {
       format: uint64,
       filename: nameText,

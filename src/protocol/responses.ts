@@ -223,7 +223,7 @@ export const responseTable = {
   changes: {
     type: 10,
     schemas: [extensionSchema + 3],
-    doc: 'Answers CHANGES with `found`, `expired`, `lacking` or `behind`.',
+    doc: 'Answers CHANGES with `found`, `expired`, `lacking` or `behind`. A request without a filename gets `ready` from a server that knows format 2, and `upgraded` from one that writes it.',
     fields: { outcome: text, segment: count64, from: count64, mark: count64, records: blob },
   },
 } as const;

@@ -61,10 +61,11 @@ export class Daemon {
     const resources = await openResources(deps);
     let replication: Replication | undefined;
     try {
-      replication = await createReplication(deps, resources);
+      // The feeds need SQLite only for commits, and none arrives from the Raft thread before `startSql` has returned.
+      replication = await createReplication(deps, resources, () => sql.currentEngine());
       const entry = await ClusterEntry.prepare(deps, resources, replication);
       // Meanwhile the Raft thread loads its log.
-      const sql = startSql(deps, replication.store, resources.directory.path);
+      const sql: StartedSql = startSql(deps, replication.store, resources.directory.path);
       await entry.loaded;
       const daemon = new Daemon(deps, resources, replication, entry, sql);
       await daemon.#serve();

@@ -11,6 +11,7 @@ import { openTrace } from '../operations/observe/trace-writer.ts';
 import type { Transition } from '../raft/events.ts';
 import { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
+import type { Engine } from '../sql/engine.ts';
 import { timed } from '../storage/checkpoint/disk-speed.ts';
 import { openPageFile } from '../storage/checkpoint/open-page-file.ts';
 import { freeSpaceOf } from '../storage/disk/free-space.ts';
@@ -38,6 +39,7 @@ export interface Replication {
 export async function createReplication(
   deps: DaemonDependencies,
   resources: Resources,
+  currentEngine: () => Engine,
 ): Promise<Replication> {
   const { config, fatal, logger } = deps;
   const { access, dial, directory, disk, identity, tls } = resources;
@@ -71,6 +73,7 @@ export async function createReplication(
     directory: directory.path,
     retention: { keepMs: config.changesKeep, maxBytes: config.changesMaxSize },
     machine,
+    storedKeyOf: (table, sql) => currentEngine().storedKeyOf(table, sql),
     cluster: async () => (await directory.founding())?.cluster,
     others: () => members().filter(({ id }) => id !== identity.id),
     dial,

@@ -20,6 +20,8 @@ export interface StartedSql {
   readonly engine: Engine;
   /** Makes another one, when the first has failed. */
   readonly createEngine: () => Engine;
+  /** The engine that was made last. */
+  readonly currentEngine: () => Engine;
   /** Run long statements. */
   readonly threads: ThreadPool;
 }
@@ -42,11 +44,15 @@ export function startSql(
   const headroom = enforcedBytes === undefined ? undefined : sharedHeadroom(enforcedBytes);
   // This engine lives as long as the server and never shrinks, so it has a fixed share.
   const mayGrow = headroom && budget && ((_: number, size: number) => size <= budget.engineBytes);
-  const createEngine = loadEngine(compiled, { ...limits, mayGrow });
-  const engine = createEngine();
+  const newEngine = loadEngine(compiled, { ...limits, mayGrow });
+  let engine = newEngine();
   return {
     engine,
-    createEngine,
+    createEngine: () => {
+      engine = newEngine();
+      return engine;
+    },
+    currentEngine: () => engine,
     threads: new ThreadPool({
       createThread: sqlThreadCreator(
         { engine: compiled, limits, pageLimits: store.limits, directory, headroom },

@@ -20,6 +20,12 @@ export interface Engine {
    * A connection for a `reader` has a larger page cache and cannot write.
    */
   connect(database: PagedDatabase, use?: ConnectionUse): Connection;
+  /**
+   * The fields by which SQLite sorts a table WITHOUT ROWID with this definition. They can differ from the declared key: of several keys with
+   * the same columns, SQLite builds only the first. Returns undefined if SQLite cannot read the definition, or if the table has rowids.
+   * @throws DqliteError if the engine has no memory left
+   */
+  storedKeyOf(table: string, sql: string): readonly KeyField[] | undefined;
   /** A call into the engine ended with an exception. Every later call throws `EngineBroken`. */
   readonly broken: boolean;
   /** The size of the engine's memory. It never shrinks. */
@@ -29,6 +35,15 @@ export interface Engine {
    * connections and statements cannot be used any more. A new engine can take over the same page store.
    */
   discard(): void;
+}
+
+/** One field of a key, as `PRAGMA index_xinfo` reports it. */
+export interface KeyField {
+  /** The position among all declared columns. */
+  readonly column: number;
+  /** In lower case. */
+  readonly collation: string;
+  readonly isDescending: boolean;
 }
 
 /**

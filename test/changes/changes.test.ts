@@ -3,9 +3,9 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { ChangeFinder } from '../../src/changes/change-finder.ts';
 import { DamagedDatabaseError } from '../../src/changes/pages.ts';
-import { asPages, readTable } from '../../src/changes/read-at-once.ts';
 import { changesOf } from './copy.ts';
-import { follow, newDatabase } from './native.ts';
+import { follow, newDatabase, storedKeyOf } from './native.ts';
+import { asPages, readTable } from './read-at-once.ts';
 
 const series = (count) =>
   `WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < ${count})`;
@@ -13,7 +13,7 @@ const series = (count) =>
 /** For each step after the first: its changes, and how many pages were read for them. The finder begins after the first step. */
 async function watch(...steps) {
   const database = newDatabase();
-  const finder = new ChangeFinder();
+  const finder = new ChangeFinder(storedKeyOf);
   const results = [];
   let before: unknown;
   let reads = 0;
@@ -94,7 +94,9 @@ t.test('ALTER TABLE, DROP TABLE and VACUUM change no rows', async (t) => {
     ['DROP TABLE u'],
   );
   t.strictSame(
-    results.map(({ changes }) => changes.map(({ type, table, sql, ...rest }) => rest)),
+    results.map(({ changes }) =>
+      changes.map(({ type, table, sql, scope, statements, ...rest }) => rest),
+    ),
     [
       [{ op: 'alter', name: 't', addedColumns: [['c', 2]] }],
       [{ op: 'alter', name: 't', renamedColumns: [['a', 'z']] }],
@@ -165,6 +167,58 @@ function made(sql) {
   return { db, bytes, pages: { pageCount: bytes.length / 4096, page } };
 }
 
+t.test('one delete is one change, however native SQLite sorts the key', async (t) => {
+  const keys = ['a', 'a DESC', 'a COLLATE nocase DESC', 'b DESC, a', 'a DESC, a COLLATE rtrim, b'];
+  const bodies = ['a', 'a UNIQUE', 'a INTEGER UNIQUE COLLATE nocase'].flatMap((column) =>
+    keys.flatMap((key) => [
+      `g AS (1), ${column}, b, UNIQUE (b, a), PRIMARY KEY (${key})`,
+      `b, ${column}, PRIMARY KEY (${key}), UNIQUE (a DESC)`,
+    ]),
+  );
+  const [{ changes }] = await watch(
+    bodies.flatMap((body, at) => [
+      `CREATE TABLE t${at} (${body}) WITHOUT ROWID`,
+      `INSERT INTO t${at} (a, b) VALUES ('a', 1), ('B', 2), ('c', 3), ('D', 4)`,
+    ]),
+    bodies.map((_, at) => `DELETE FROM t${at} WHERE b = 2`),
+  );
+  t.strictSame(
+    changes.map(({ columns, old, op }) => [
+      op,
+      old[columns.indexOf('a')],
+      old[columns.indexOf('b')],
+    ]),
+    bodies.map(() => ['delete', 'B', 2n]),
+  );
+});
+
+t.test('SQLite reports a key whose collation or functions it lacks', (t) => {
+  const sql =
+    'CREATE TABLE "a b" (v CHECK (own(v)), k COLLATE Own UNIQUE, PRIMARY KEY (k DESC)) WITHOUT ROWID';
+  t.strictSame(storedKeyOf('a b', sql), [{ column: 1, collation: 'own', isDescending: false }]);
+  t.equal(storedKeyOf('t', 'CREATE TABLE t (k) WITHOUT ROWID'), undefined, 'a damaged definition');
+  t.end();
+});
+
+t.test('SQLite is asked once for a definition, however often the schema changes', async (t) => {
+  const asked = [];
+  const finder = new ChangeFinder((table, sql) => {
+    asked.push(table);
+    return storedKeyOf(table, sql);
+  });
+  const database = newDatabase();
+  const steps = ['a', 'b', 'c'].map((name) => [
+    `CREATE TABLE ${name} (k PRIMARY KEY) WITHOUT ROWID`,
+  ]);
+  let before = database.pinCommitted();
+  for (const _ of follow(database, steps)) {
+    const after = database.pinCommitted();
+    await changesOf(finder.between(before, after, after.changedSince(before.version)));
+    before = after;
+  }
+  t.strictSame(asked, ['a', 'b', 'c']);
+});
+
 t.test('rows from before ADD COLUMN have the default that SELECT gives', (t) => {
   const defaults = `1|-1|+1|007|1.0|1.50|-1.50|1e3|1e999|1e17|-15e-6|.5|0x10|-0x10|0x7fffffffff|1_000|3000000000|9223372036854775807|-9223372036854775808
     |9223372036854775808|'1'|' 1 '|'1.0'|'1e2'|'1x'|'0x10'|''|'it''s'|"quoted"|bare|x'4142'|NULL|TRUE|false|(1)|((-(2.5)))|(- -3)|-'4x'|-NULL
@@ -208,10 +262,12 @@ t.test('damaged pages give changes or the error for damage, and no other', async
     }
     const page = (one) => damaged.subarray((one - 1) * 4096, one * 4096);
     const after = asPages({ pageCount: pages.pageCount, page });
-    await changesOf(new ChangeFinder().between(asPages(pages), after, [number])).catch((error) => {
-      if (!(error instanceof DamagedDatabaseError)) throw error;
-      refused++;
-    });
+    await changesOf(new ChangeFinder(storedKeyOf).between(asPages(pages), after, [number])).catch(
+      (error) => {
+        if (!(error instanceof DamagedDatabaseError)) throw error;
+        refused++;
+      },
+    );
   }
   t.ok(refused > 100, `${refused} were refused`);
 });

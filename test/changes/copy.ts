@@ -47,9 +47,10 @@ export class Copy {
 
   #changeSchema({ op, type, name, table, sql, oldName = name, ...columns }) {
     const id = `${type} ${oldName}`;
+    const stored = 'shadowOf' in columns ? sql.replace('IF NOT EXISTS ', '') : sql;
     assert.equal(this.#schema.has(id), op !== 'create', `${op} ${id}`);
     this.#schema.delete(id);
-    if (op !== 'drop') this.#schema.set(`${type} ${name}`, { table, sql });
+    if (op !== 'drop') this.#schema.set(`${type} ${name}`, { table, sql: stored });
     else if (type === 'table' || type === 'view') {
       const dependent = [...this.#schema].filter(([, entry]) => entry.table === name);
       assert.deepEqual(dependent, [], 'indexes and triggers are dropped before their table');

@@ -2,8 +2,14 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { loadEngine } from '../../src/runtime/sql-threads/engine-loader.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
+
+const engine = loadEngine('sqlite-wasm')();
+
+/** Asks SQLite as a server does. */
+export const storedKeyOf = (table, sql) => engine.storedKeyOf(table, sql);
 
 function python(argumentsIn, input = '') {
   const folder = mkdtempSync(join(tmpdir(), 'dqlited-changes-'));

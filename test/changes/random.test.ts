@@ -3,7 +3,7 @@ import { seededRandom } from '../../src/base/random.ts';
 import { ChangeFinder, contentOf } from '../../src/changes/change-finder.ts';
 import { numberSetting } from '../support/settings.ts';
 import { Copy, changesOf } from './copy.ts';
-import { follow, newDatabase } from './native.ts';
+import { follow, newDatabase, storedKeyOf } from './native.ts';
 import { randomProgram } from './program.ts';
 
 const firstSeed = numberSetting('CHANGES_SEED', 1);
@@ -37,14 +37,14 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const { setup, steps } = randomProgram(random, 80);
     const database = newDatabase();
     const copy = new Copy();
-    let finder = new ChangeFinder();
+    let finder = new ChangeFinder(storedKeyOf);
     let before = database.pinCommitted();
     let [count, at] = [0, -1];
     for (const { content } of follow(database, steps, setup)) {
       at++;
       // Transactions that share an entry of the log, and a server that starts again.
       if (random.int(0, 9) === 0) continue;
-      if (random.int(0, 7) === 0) finder = new ChangeFinder();
+      if (random.int(0, 7) === 0) finder = new ChangeFinder(storedKeyOf);
       const after = database.pinCommitted();
       const changed =
         seed % 2 === 0 ? differing(before, after) : after.changedSince(before.version);
@@ -57,7 +57,8 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
         copy.check(content);
         if (at % 20 === 0) {
           const fresh = new Copy();
-          for (const change of await changesOf(contentOf(versions[1]))) fresh.apply(change);
+          for (const change of await changesOf(contentOf(versions[1], storedKeyOf)))
+            fresh.apply(change);
           fresh.check(content);
         }
       } catch (error) {

@@ -93,12 +93,12 @@ t.test('one server', async (t) => {
     const { cursor } = all;
     await sql(address, 'b', 'INSERT INTO t(n) VALUES (3)');
     await sql(address, 'b', 'ALTER TABLE u RENAME TO v');
-    const told = async (feed) =>
-      (await feed.until('"alter"')).changes.map(({ op, table }) => `${op} ${table}`).sort();
+    const told = async (feed, last = '"alter"') =>
+      (await feed.until(last)).changes.map(({ op, table }) => `${op} ${table}`).sort();
     t.same(await told(all), ['alter v', 'insert t', 'insert t', 'insert u']);
-    t.same(await told(onlyU), [
-      'alter v',
+    t.same(await told(onlyU, '"drop"'), [
       'create u',
+      'drop u',
       'insert sqlite_sequence',
       'insert u',
       'update sqlite_sequence',
@@ -172,6 +172,7 @@ t.test('one server', async (t) => {
       'after=7',
       `afer=${cursor}`,
       'initial=1',
+      'format=csv',
       'tables=',
       'tables=a,',
     ]) {

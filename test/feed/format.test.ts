@@ -3,16 +3,18 @@ import { join } from 'node:path';
 import t from 'tap';
 import { parseCursor } from '../../src/feed/cursor.ts';
 import { FeedFolder } from '../../src/feed/folder.ts';
-import { batchOf, tableFilter } from '../../src/feed/lines.ts';
+import { batchOf } from '../../src/feed/lines.ts';
+import { selectEvents } from '../../src/feed/payload.ts';
 import { decodeRecords } from '../../src/feed/record.ts';
+import { tableFilter } from '../../src/feed/table-filter.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
 /** The folder `changes` of a server, and the lines that a reader got from that server. */
 const fixture = join(import.meta.dirname, '../fixtures/changes-1');
 
-async function load(t, damage = async () => {}) {
+async function load(t, damage = async () => {}, source = fixture) {
   const directory = await temporaryDirectory(t);
-  await cp(fixture, directory, { recursive: true });
+  await cp(source, directory, { recursive: true });
   await damage(join(directory, 'changes'));
   const failures = [];
   const folder = new FeedFolder(directory, (_, error) => failures.push(error.message));
@@ -23,13 +25,56 @@ t.test('format 1 of the feed gives the lines that its server has sent', async (t
   const expected = await readFile(join(fixture, 'lines.jsonl'), 'utf8');
   const { history } = parseCursor(JSON.parse(expected.split('\n')[0]).cursor);
   const { feeds, failures } = await load(t);
-  const format = { key: '', isWanted: tableFilter(undefined), frame: () => ['', '\n'] };
+  const format = {
+    key: '',
+    values: 'json',
+    isWanted: tableFilter(undefined),
+    frame: () => ['', '\n'],
+  };
   let lines = '';
   for (const segment of feeds[0].segments) {
     lines += batchOf(format, history, await segment.read(0, decodeRecords)).bytes;
   }
   t.equal(lines, expected);
   t.same(failures, []);
+});
+
+t.test(
+  'format 2 of the feed gives the lines that its server has sent to each reader',
+  async (t) => {
+    const source = join(import.meta.dirname, '../fixtures/changes-2');
+    const { feeds, failures } = await load(t, undefined, source);
+    const readers = [
+      ['lines.jsonl', 'json', undefined],
+      ['typed.jsonl', 'typed', undefined],
+      ['typed-v.jsonl', 'typed', ['v']],
+    ];
+    for (const [file, values, tables] of readers) {
+      const expected = await readFile(join(source, file), 'utf8');
+      const { history } = parseCursor(JSON.parse(expected.split('\n')[0]).cursor);
+      const format = { key: '', values, isWanted: tableFilter(tables), frame: () => ['', '\n'] };
+      let lines = '';
+      for (const segment of feeds[0].segments) {
+        lines += batchOf(format, history, await segment.read(0, decodeRecords)).bytes;
+      }
+      t.equal(lines, expected, file);
+    }
+    t.same(failures, []);
+  },
+);
+
+t.test('line separators that format 1 has stored are escaped when they are read', (t) => {
+  const events = Buffer.from('"a\u2028\u0085"');
+  const payload = Buffer.concat([
+    Buffer.from([1, 0, 0, 0, events.length, 0, 0, 0]),
+    Buffer.from('t'),
+    events,
+  ]);
+  t.equal(
+    String(selectEvents(payload, 1, { isWanted: () => true, values: 'json' })),
+    '"a\\u2028\\u0085"',
+  );
+  t.end();
 });
 
 t.test('an index with another digit, and a short file, are reported and not used', async (t) => {

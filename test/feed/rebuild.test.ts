@@ -13,8 +13,10 @@ import { errorLines, temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { SqlConnection, WireFailure } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
+import { ExactCopies } from './exact-copies.ts';
+import { migratedNames, randomMigrations } from './migrations.ts';
 import { Rebuilder } from './rebuilder.ts';
-import { command, linesAfter, switchFeed } from './subscriber.ts';
+import { command, linesAfter, Subscriber, switchFeed } from './subscriber.ts';
 
 t.setTimeout(900_000);
 
@@ -101,6 +103,16 @@ t.test(
       'CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, n, body)',
       'REPLACE INTO t SELECT value, 0, hex(randomblob(1000)) FROM generate_series(1, 3000)',
     ]);
+    // These copies are made by the rules of the manual alone, from the typed format and through filters.
+    const migrations = randomMigrations(seededRandom(seed));
+    const migrate = (statements) => ['PRAGMA foreign_keys=OFF', ...statements];
+    await runOnce(addresses, 'migrated', ['CREATE TABLE IF NOT EXISTS checkpoints (n)']);
+    await run(addresses, 'migrated', migrate(migrations.start));
+    await switchFeed(all, 'migrated');
+    const copies = new ExactCopies(t, 'migrated', addresses, folder, seed);
+    await copies.add();
+    for (let count = 0; count < 2; count++) await copies.addRandom(migratedNames);
+
     const names = [...Object.keys(programs), 'large'];
     for (const name of names) await switchFeed(all, name);
     const readers = names.map(
@@ -121,6 +133,7 @@ t.test(
       ...Object.entries(programs).map(([name, steps]) =>
         keepWriting(name, () => steps.shift() ?? []),
       ),
+      keepWriting('migrated', () => migrate(migrations.next())),
       ...[1, 2, 3].map(() => keepWriting('large', change)),
     ];
 
@@ -140,9 +153,9 @@ t.test(
       await servers.start(at);
       await until(
         async () => {
-          const feeds = (await readIndex(join(servers.directory(at), 'changes'))) ?? [];
+          const feeds = (await readIndex(join(servers.directory(at), 'changes')))?.feeds ?? [];
           const whole = feeds.filter(({ segments }) => segments[0]?.from <= firstIndex);
-          return whole.length === names.length;
+          return whole.length === names.length + 1;
         },
         () => `server ${at} has copied the feeds`,
         3,
@@ -165,6 +178,9 @@ t.test(
       for (const lines of others)
         t.ok(lines.join() === first.join(), 'all servers have the same lines');
     }
+    await runOnce(addresses, 'migrated', ['REPLACE INTO checkpoints (rowid, n) VALUES (1, 1)']);
+    await copies.dump(1);
+    t.strictSame(await copies.compare(1), [1, 1, 1], `exact copies after ${copies.alters} alters`);
     t.ok(readers[2].linesWithoutCursor > 10, 'large transactions came in several lines');
     for (const server of servers.processes) t.same(errorLines(server), []);
   },
@@ -181,6 +197,9 @@ t.test(
     const { steps } = randomProgram(seededRandom(seed), 60);
     await cluster.transaction('app', ['CREATE TABLE IF NOT EXISTS counter(n)']);
     await switchFeed(first.address, 'app');
+    const typed = await Subscriber.open(first.address, 'app/changes?format=typed');
+    typed.close();
+    t.equal(typed.status, 200, 'a C member does not hold back format 2');
     await cluster.lead(c);
     const reader = new Rebuilder('app', [first.address, second.address], seededRandom(seed));
     t.teardown(() => reader.stop());

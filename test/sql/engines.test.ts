@@ -16,6 +16,15 @@ for (const name of engineNames) {
   });
 }
 
+t.test('both builds report the order in which they store a key', (t) => {
+  const sql = 'CREATE TABLE t (v, k COLLATE NOCASE UNIQUE, PRIMARY KEY (k DESC)) WITHOUT ROWID';
+  for (const name of engineNames) {
+    const key = loadEngine(name)().storedKeyOf('t', sql);
+    t.strictSame(key, [{ column: 1, collation: 'nocase', isDescending: false }], name);
+  }
+  t.end();
+});
+
 t.test('both builds have the expected layout of values and functions in memory', (t) => {
   for (const name of engineNames) {
     const store = new PageStore();

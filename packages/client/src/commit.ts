@@ -12,6 +12,24 @@ export interface Commit<Tables extends object = AnyTables> {
   readonly changes: readonly Change<Tables>[];
 }
 
+/** A part of a commit, with about 256 KiB of changes at most. A single row is never split. */
+export interface CommitPart<Tables extends object = AnyTables> {
+  /**
+   * A commit begins with this part. If the previous part had no cursor, its server was lost: discard all parts since the last cursor, because
+   * the commit starts over.
+   */
+  readonly isFirst: boolean;
+  /** Only the last part of a commit has a cursor. */
+  readonly cursor: string | undefined;
+  readonly time: string;
+  readonly changes: readonly Change<Tables>[];
+}
+
+/** With `format: 'typed'`, a TEXT value whose bytes are not UTF-8. Store it with `CAST(? AS TEXT)`. */
+export interface RawText {
+  readonly textBytes: Uint8Array;
+}
+
 /** Compare `op` and `table` to get the type of `old` and `new`. */
 export type Change<Tables extends object = AnyTables> =
   { [Name in keyof Tables]: RowChange<Tables[Name], Name> }[keyof Tables] | SchemaChange;
@@ -38,6 +56,10 @@ export interface SchemaChange {
   readonly table?: string;
   /** The CREATE statement: the new one, or the last one of a dropped object. */
   readonly sql?: string;
+  /** The virtual table whose data this table holds. */
+  readonly shadowOf?: string;
+  /** The ALTER TABLE statements that apply an `alter` to a copy in SQLite. Commits that release 0.2.0 has recorded lack them. */
+  readonly statements?: readonly string[];
   readonly oldName?: string;
   /** The new names by the old ones. */
   readonly renamedColumns?: { readonly [old: string]: string };

@@ -1,13 +1,13 @@
 import { EventEmitter } from 'node:events';
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 import { batchOf } from './batch.ts';
-import type { AnyTables, Commit } from './commit.ts';
+import type { AnyTables, Commit, CommitPart } from './commit.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { toOptions } from './connection-url.ts';
 import { Deadline, earlierOf } from './deadline.ts';
 import { type Effects, effectsOfText } from './effects.ts';
 import { BusyError, ClientError, SqlError } from './errors.ts';
-import { commitsOf } from './feed.ts';
+import { commitsOf, partsOf } from './feed.ts';
 import { type FirstRows, type RowBatch, takeBatches, whenEnded } from './first-rows.ts';
 import { ServerList } from './leader.ts';
 import { liveRows } from './live-results.ts';
@@ -252,7 +252,7 @@ export class Database extends Queries {
 
   /**
    * The commits of the database in their order, each one whole and once, also when servers are lost. Needs
-   * `dqlited database set NAME changes on`. A blob comes as a text in Base64.
+   * `dqlited database set NAME changes on`. A blob comes as a text in Base64, unless `format` is `typed`.
    */
   changes<Tables extends object = AnyTables>(
     options: ChangesOptions = {},
@@ -260,6 +260,16 @@ export class Database extends Queries {
     return this.#subscriptions.start(
       options,
       (source) => commitsOf(source, options, this.reading) as AsyncIterable<Commit<Tables>>,
+    );
+  }
+
+  /** Like `changes`, but hands over each commit in parts as they arrive, so that memory stays bounded however large the commit is. */
+  changesInParts<Tables extends object = AnyTables>(
+    options: ChangesOptions = {},
+  ): AsyncGenerator<CommitPart<Tables>, void> {
+    return this.#subscriptions.start(
+      options,
+      (source) => partsOf(source, options, this.reading) as AsyncIterable<CommitPart<Tables>>,
     );
   }
 

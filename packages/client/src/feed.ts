@@ -1,16 +1,19 @@
-import type { Change, Commit } from './commit.ts';
+import type { Change, Commit, CommitPart, RawText } from './commit.ts';
 import { fromWire } from './conversions.ts';
 import { ClientError } from './errors.ts';
 import { type JsonValue, parseExactly, wireValueOf } from './json-values.ts';
 import type { ChangesOptions } from './options.ts';
 import { named } from './rows.ts';
 import { connected, linesOf, type Source } from './subscription.ts';
-import type { Reading } from './values.ts';
+import type { ColumnValue, Reading } from './values.ts';
 
 /** A server sends a line at least every two seconds. */
 const SILENCE_MS = 10_000;
 
-type JsonRow = { readonly [column: string]: JsonValue };
+/** A value of the feed after `parseExactly`. */
+export type FeedValue = JsonValue | { readonly textBase64: string };
+
+type JsonRow = { readonly [column: string]: FeedValue };
 
 /** A change after `parseExactly`. */
 export type JsonChange = Omit<Change, 'addedColumns' | 'key' | 'new' | 'old' | 'rowid'> & {
@@ -27,58 +30,96 @@ const rowMembers = ['key', 'old', 'new', 'addedColumns'] as const;
 /** One line of the feed. */
 export interface FeedLine {
   readonly text: string;
+  /** See `CommitPart.isFirst`. */
+  readonly isFirst: boolean;
+  readonly warnings?: readonly string[];
   readonly cursor?: string;
   readonly time: string;
   readonly changes: readonly JsonChange[];
 }
 
-/** The lines of each commit, when its last one has come. A commit that a lost server has begun comes again from the next one. */
-export async function* commitLines(
+/** The lines of the commits as they arrive. A commit that a lost server has begun comes again from the next one. */
+export async function* feedLines(
   source: Source,
-  { after, heartbeats, initial, tables }: ChangesOptions,
-): AsyncGenerator<readonly FeedLine[]> {
-  let cursor = after;
+  options: ChangesOptions,
+): AsyncGenerator<FeedLine> {
+  const { format, heartbeats, initial, onWarning = emitWarning, tables } = options;
+  let cursor = options.after;
   const request = () => {
     const query = new URLSearchParams();
     if (cursor !== undefined) query.set('after', cursor);
     else if (initial !== undefined) query.set('initial', initial);
+    // Release 0.2.0 refuses the parameter, even with its default value.
+    if (format !== undefined && format !== 'json') query.set('format', format);
     if (tables?.length === 0) throw new ClientError('misuse', 'the option `tables` names no table');
     for (const table of tables ?? []) query.append('tables', table);
     return { path: `changes?${query}` };
   };
-  let lines: FeedLine[] = [];
+  const warned = new Set<string>();
+  let isFirst = true;
   for await (const text of linesOf(source, { request, silenceMs: SILENCE_MS })) {
     if (text === connected) {
-      lines = [];
+      isFirst = true;
       continue;
     }
-    const line = { ...(parseExactly(text) as Omit<FeedLine, 'text'>), text };
-    if (line.changes.length > 0 || line.cursor !== undefined) lines.push(line);
-    if (line.cursor === undefined) continue;
+    const line: FeedLine = {
+      ...(parseExactly(text) as Omit<FeedLine, 'isFirst' | 'text'>),
+      isFirst,
+      text,
+    };
+    for (const warning of line.warnings ?? []) {
+      if (!warned.has(warning)) onWarning(warning);
+      warned.add(warning);
+    }
     const isInitial = cursor === undefined && initial !== undefined;
-    const whole = lines;
-    lines = [];
-    cursor = line.cursor;
-    if (heartbeats === true || isInitial || whole.some(({ changes }) => changes.length > 0))
-      yield whole;
+    const isLast = line.cursor !== undefined;
+    cursor = line.cursor ?? cursor;
+    if (line.changes.length === 0 && !(isLast && (!isFirst || isInitial || heartbeats === true)))
+      continue;
+    isFirst = isLast;
+    yield line;
   }
 }
 
-/** The commits of the feed, with the values that `query` would return. */
+/** The parts of the commits, with the values that `query` would return. */
+export async function* partsOf(
+  source: Source,
+  options: ChangesOptions,
+  reading: Reading,
+): AsyncGenerator<CommitPart> {
+  for await (const { changes, cursor, isFirst, time } of feedLines(source, options)) {
+    yield { isFirst, cursor, time, changes: changes.map((json) => changeOf(json, reading)) };
+  }
+}
+
+/** The whole commits. */
 export async function* commitsOf(
   source: Source,
   options: ChangesOptions,
   reading: Reading,
 ): AsyncGenerator<Commit> {
-  for await (const lines of commitLines(source, options)) {
-    const { cursor = '', time } = lines.at(-1) as FeedLine;
-    const changes = lines.flatMap((line) => line.changes.map((json) => changeOf(json, reading)));
-    yield { cursor, time, changes };
+  let parts: (readonly Change[])[] = [];
+  for await (const { changes, cursor, isFirst, time } of partsOf(source, options, reading)) {
+    if (isFirst) parts = [];
+    parts.push(changes);
+    if (cursor !== undefined) yield { cursor, time, changes: parts.splice(0).flat() };
   }
 }
 
+function emitWarning(message: string): void {
+  process.emitWarning(message, 'DqlitedWarning');
+}
+
+function columnValueOf(json: FeedValue, reading: Reading): ColumnValue | RawText {
+  if (typeof json === 'object' && json !== null && 'textBase64' in json) {
+    return { textBytes: Buffer.from(json.textBase64, 'base64') };
+  }
+  return fromWire(wireValueOf(json), reading);
+}
+
 function changeOf(json: JsonChange, reading: Reading): Change {
-  const read = (value: JsonValue) => fromWire(wireValueOf(value), reading);
+  // The type `ColumnValue` has no `RawText`, because programs without `format: 'typed'` would have to check for it.
+  const read = (value: FeedValue) => columnValueOf(value, reading) as ColumnValue;
   const change: Record<string, unknown> = { ...json };
   for (const member of rowMembers) {
     const row = json[member];

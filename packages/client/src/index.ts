@@ -2,7 +2,15 @@
  * The public interface of the client library: see docs/client.md. The types of the package are made from the files that this file
  * names, so these files export only what belongs to the public interface.
  */
-export type { AnyTables, Change, Commit, RowChange, SchemaChange } from './commit.ts';
+export type {
+  AnyTables,
+  Change,
+  Commit,
+  CommitPart,
+  RawText,
+  RowChange,
+  SchemaChange,
+} from './commit.ts';
 export { connect, Database } from './database.ts';
 export type { RequestMessage } from './diagnostics.ts';
 export {

@@ -107,6 +107,10 @@ export interface ChangesOptions extends SubscriptionOptions {
   readonly initial?: 'rows' | 'all' | undefined;
   /** Only the changes of these tables. */
   readonly tables?: readonly string[] | undefined;
+  /** With `typed`, a blob is a `Uint8Array` instead of a text in Base64, and a text that is not UTF-8 is a `RawText`. Needs servers of 0.3.0. */
+  readonly format?: 'json' | 'typed' | undefined;
+  /** Called once for each warning of the servers, such as a name in `tables` that matches nothing. The default is `process.emitWarning`. */
+  readonly onWarning?: ((message: string) => void) | undefined;
   /** Also commits without changes: one at once, and then one every few seconds. Their cursors keep a stored one from growing too old. */
   readonly heartbeats?: boolean | undefined;
 }

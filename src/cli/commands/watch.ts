@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { commitLines } from '../../../packages/client/src/feed.ts';
+import { feedLines } from '../../../packages/client/src/feed.ts';
 import {
   connectToLeader,
   REFUSED_FOR_MS,
@@ -10,13 +10,14 @@ import type { ChangesOptions } from '../../../packages/client/src/options.ts';
 import type { Source } from '../../../packages/client/src/subscription.ts';
 import { UsageError } from '../../base/errors.ts';
 import { onlyReads } from '../../base/sql-kinds.ts';
+import { HeldOutput } from '../output/held-output.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { changeLines, ResultScreen } from '../output/watch-screen.ts';
 import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
 
 interface WatchOptions
   extends ServersOptions,
-    Pick<ChangesOptions, 'after' | 'initial' | 'tables'> {
+    Pick<ChangesOptions, 'after' | 'format' | 'initial' | 'tables'> {
   readonly json?: boolean;
 }
 
@@ -37,6 +38,12 @@ export function addWatchCommand(program: Command, terminal: Terminal): void {
       ).choices(['rows', 'all']),
     )
     .option('--tables <NAME[,NAME…]>', 'the feed has only these tables', (text) => text.split(','))
+    .addOption(
+      new Option(
+        '--format <json|typed>',
+        'typed: the feed tells blobs from texts, and loses no bytes',
+      ).choices(['json', 'typed']),
+    )
     .addHelpText(
       'after',
       `
@@ -77,8 +84,11 @@ function queryOf(database: string, words: readonly string[], options: WatchOptio
   if (words.length > 1) {
     throw new UsageError(`put the query into quotes: dqlited watch ${database} "SELECT …"`);
   }
-  if ((options.after ?? options.initial ?? options.tables) === undefined) return words[0];
-  throw new UsageError('--after, --initial and --tables are for the feed: leave out the query');
+  if ((options.after ?? options.format ?? options.initial ?? options.tables) === undefined)
+    return words[0];
+  throw new UsageError(
+    '--after, --format, --initial and --tables are for the feed: leave out the query',
+  );
 }
 
 /** Learns the other members first, so that the watch outlives the servers that the user has named. */
@@ -97,19 +107,27 @@ function telling(source: Source, terminal: Terminal): Source {
 
 async function printFeed(
   source: Source,
-  { after, initial, tables }: WatchOptions,
+  { after, format, initial, tables }: WatchOptions,
   isJson: boolean,
   terminal: Terminal,
 ): Promise<void> {
-  const options = { after, initial, tables, heartbeats: true };
-  let isFirst = true;
-  for await (const lines of commitLines(telling(source, terminal), options)) {
-    if (isFirst) say(terminal, `watching ${source.database}: Ctrl-C ends`, 'dim');
-    isFirst = false;
-    if (lines.every(({ changes }) => changes.length === 0)) continue;
-    for (const line of lines) {
-      await print(terminal, isJson ? `${line.text}\n` : changeLines(line, terminal));
+  const onWarning = (message: string): void => say(terminal, `warning: ${message}`, 'dim');
+  const options = { after, format, initial, tables, onWarning, heartbeats: true };
+  let hasBegun = false;
+  // A commit is printed when it is complete, because a lost server makes it start over.
+  const output = new HeldOutput();
+  try {
+    for await (const line of feedLines(telling(source, terminal), options)) {
+      if (!hasBegun) say(terminal, `watching ${source.database}: Ctrl-C ends`, 'dim');
+      hasBegun = true;
+      if (line.isFirst) output.discard();
+      if (line.isFirst && line.changes.length === 0) continue;
+      output.add(isJson ? `${line.text}\n` : changeLines(line, terminal));
+      if (line.cursor === undefined) continue;
+      for (const piece of output.take()) await print(terminal, piece);
     }
+  } finally {
+    output.discard();
   }
 }
 

@@ -1,5 +1,4 @@
-import type { FeedLine, JsonChange } from '../../../packages/client/src/feed.ts';
-import type { JsonValue } from '../../../packages/client/src/json-values.ts';
+import type { FeedLine, FeedValue, JsonChange } from '../../../packages/client/src/feed.ts';
 import type { LiveTable } from '../../../packages/client/src/live-results.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { counted } from '../../base/trace.ts';
@@ -37,10 +36,16 @@ function textOf({ key, name, new: after, old: before, op, sql, table, type }: Js
   return [table, ...shown].join('  ');
 }
 
-function valueText(value: JsonValue): string {
+function valueText(value: FeedValue): string {
   if (value === null) return 'NULL';
   if (typeof value === 'number') return String(value);
-  if (typeof value === 'object') return 'integer' in value ? value.integer : value.base64;
+  if (typeof value === 'object') {
+    if ('integer' in value) return value.integer;
+    const bytes = Buffer.from('base64' in value ? value.base64 : value.textBase64, 'base64');
+    const hex = bytes.toString('hex', 0, VALUE_LENGTH / 2);
+    const literal = `x'${hex}${2 * bytes.length > hex.length ? '…' : ''}'`;
+    return 'base64' in value ? literal : `CAST(${literal} AS TEXT)`;
+  }
   return JSON.stringify(value.length > VALUE_LENGTH ? `${value.slice(0, VALUE_LENGTH)}…` : value);
 }
 

@@ -109,7 +109,7 @@ export function page(session: Session, { filename, format, number }: RequestOf<'
 
 /** Another server lacks a range of a change feed. */
 export function* changes(session: Session, request: RequestOf<'changes'>): Steps {
-  if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
+  if (request.format !== 0n && request.format !== 2n) throw DqliteError.of('badFormatVersion');
   let piece: ResponseOf<'changes'> | undefined;
   const answer = session.shared.cluster.feedPiece(request).then((found) => {
     piece = found;

@@ -1,7 +1,8 @@
 import type { PagedDatabase } from '../../vfs/files/paged-database.ts';
 import { SqliteConnection } from '../connection.ts';
-import type { Connection, ConnectionUse, Engine } from '../engine.ts';
+import type { Connection, ConnectionUse, Engine, KeyField } from '../engine.ts';
 import { AddedFunctions } from '../functions/added-functions.ts';
+import { scratchDatabase, storedKeyOf } from '../stored-key.ts';
 import type { SqliteBuild } from './build.ts';
 import type { CoreConnection } from './core.ts';
 import { SqliteCore } from './core.ts';
@@ -24,6 +25,7 @@ export class WasmEngine implements Engine {
   readonly #added: AddedFunctions | undefined;
   readonly #limits: EngineLimits;
   readonly #settings: Readonly<Record<ConnectionUse, string>>;
+  #scratch: PagedDatabase | undefined;
 
   constructor(build: SqliteBuild, { host, limits }: EngineDependencies) {
     this.build = build.name;
@@ -64,6 +66,24 @@ export class WasmEngine implements Engine {
   }
 
   connect(database: PagedDatabase, use: ConnectionUse = 'session'): Connection {
+    return this.#open(database, use);
+  }
+
+  storedKeyOf(table: string, sql: string): readonly KeyField[] | undefined {
+    this.#scratch ??= scratchDatabase();
+    const connection = this.#open(this.#scratch, 'session');
+    try {
+      return storedKeyOf(connection, table, sql);
+    } finally {
+      connection.close();
+    }
+  }
+
+  discard(): void {
+    this.#core.discard();
+  }
+
+  #open(database: PagedDatabase, use: ConnectionUse): CoreConnection {
     const connection = this.#core.open(database);
     try {
       this.#setUp(connection, use);
@@ -72,10 +92,6 @@ export class WasmEngine implements Engine {
       throw error;
     }
     return connection;
-  }
-
-  discard(): void {
-    this.#core.discard();
   }
 
   #setUp(connection: CoreConnection, use: ConnectionUse): void {

@@ -1,8 +1,9 @@
 import { type Cursor, parseCursor } from '../../../feed/cursor.ts';
 import type { Feed } from '../../../feed/feed.ts';
 import type { Feeds } from '../../../feed/feeds.ts';
-import { tableFilter } from '../../../feed/lines.ts';
 import { FeedEnd, FeedReader } from '../../../feed/reader.ts';
+import { namesIn, type Pinnable, tableFilter, unmatchedNames } from '../../../feed/table-filter.ts';
+import { type ValueFormat, valueFormats } from '../../../feed/value-marks.ts';
 import type { Shared } from '../../../gateway/sessions/shared.ts';
 import type { Subscriptions } from '../../../live/subscriptions.ts';
 import { nameOfText } from '../../../protocol/kinds.ts';
@@ -26,10 +27,12 @@ interface Wish {
   readonly database: string;
   readonly after: Cursor | undefined;
   readonly initial: 'rows' | 'all' | undefined;
+  /** The values of all `tables` parameters. */
   readonly tables: readonly string[] | undefined;
+  readonly values: ValueFormat;
 }
 
-const parameters = ['after', 'initial', 'tables'];
+const parameters = ['after', 'format', 'initial', 'tables'];
 
 /** The change feed of a database. */
 export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[] {
@@ -49,12 +52,18 @@ export function changesRoutes(deps: ChangesRoutesDependencies): readonly Route[]
 async function follow(wish: Wish, stream: Stream, deps: ChangesRoutesDependencies): Promise<void> {
   const { feeds, shared } = deps;
   const { machine } = shared;
-  const { after, initial, tables } = wish;
+  const { after, initial, tables, values } = wish;
   const { signal } = stream;
   const name = nameOfText(wish.database);
   await untilCurrent(shared, 0, signal);
   const history = await feeds.historyOf(name);
   if (after !== undefined && after.history !== history) throw new FeedEnd('foreign');
+  const isTypable = values !== 'typed' || !feeds.of(name)?.isOn || (await feeds.choice.ask()) === 2;
+  if (!isTypable) {
+    const message =
+      'format=typed begins once every member of the cluster is known to run release 0.3.0 or later';
+    throw new HttpError(503, 'BUSY', message);
+  }
   // No await may come between the last look at the state machine and the choice of the version.
   while (machine.restoring || machine.appliedIndex < (after?.index ?? 0)) {
     const isProven = await untilCurrent(shared, after?.index ?? 0, signal);
@@ -67,10 +76,12 @@ async function follow(wish: Wish, stream: Stream, deps: ChangesRoutesDependencie
       feed: feedFor(wish, feeds.of(name), database !== undefined),
       backfill: feeds.backfill,
       format: {
-        key: JSON.stringify([stream.frame(''), tables]),
-        isWanted: tableFilter(tables),
+        key: JSON.stringify([stream.frame(''), tables, values]),
+        isWanted: tableFilter(tables && namesIn(tables)),
+        values,
         frame: (cursor) => stream.frame(cursor),
       },
+      warnings: () => warningsOf(tables, database),
       send: ({ bytes, count }) => stream.sendLines(bytes, count),
       checkServer: leaderCheck(shared),
       signal,
@@ -80,6 +91,16 @@ async function follow(wish: Wish, stream: Stream, deps: ChangesRoutesDependencie
   // A browser that connects again sends its cursor with the first URL.
   const image = after === undefined && initial !== undefined ? database?.pinCommitted() : undefined;
   await reader.run(image && { image, withSchema: initial === 'all' });
+}
+
+/** A name that matches nothing is no error, because the table may be created later. */
+async function warningsOf(
+  tables: Wish['tables'],
+  database: Pinnable | undefined,
+): Promise<string[]> {
+  if (tables === undefined || database === undefined) return [];
+  const names = await unmatchedNames(tables, database);
+  return names.map((name) => `"tables" names ${shown(name)}, but there is no such table or view`);
 }
 
 /** @throws FeedEnd, or an HttpError */
@@ -111,23 +132,32 @@ function wishOf({ names, query, request }: Exchange): Wish {
   if (initial !== undefined && initial !== 'rows' && initial !== 'all') {
     throw malformed('"initial" is rows, or all for the rows with their schema');
   }
-  const lists = query.getAll('tables');
-  // The name of a table may have a comma.
-  const tables =
-    lists.length === 0 ? undefined : lists.flatMap((list) => [list, ...list.split(',')]);
-  if (tables?.includes('')) throw malformed('"tables" has names with commas between them');
-  return { database: checkedName(names.database ?? ''), after, initial, tables };
+  const format = query.get('format')?.toLowerCase() ?? 'json';
+  const values = valueFormats.find((name) => name === format);
+  if (values === undefined) throw malformed(`"format" of a feed is ${valueFormats.join(' or ')}`);
+  const tables = query.has('tables') ? query.getAll('tables') : undefined;
+  if (namesIn(tables ?? []).includes(''))
+    throw malformed('"tables" has names with commas between them');
+  return { database: checkedName(names.database ?? ''), after, initial, tables, values };
 }
 
 function failureOf({ reason }: FeedEnd, { after, database }: Wish, hasBegun: boolean): HttpError {
   const gone = (why: string): HttpError =>
-    new HttpError(410, 'CURSOR_GONE', `${why}: begin again with ?initial=rows`);
+    new HttpError(410, 'CURSOR_GONE', `${why}: begin again with ?initial=rows or ?initial=all`);
   switch (reason) {
     case 'foreign':
       return gone('the cursor is of another database, or of another history of the cluster');
     case 'expired':
       return gone(
         'the changes behind the cursor are older than --changes-keep and --changes-max-size allow, or the feed was off',
+      );
+    case 'untyped':
+      return gone(
+        'the changes behind the cursor were stored without the types that format=typed needs',
+      );
+    case 'renamed':
+      return gone(
+        'a table was renamed, and the feed does not have the rows that this filter needs',
       );
     case 'unavailable':
       return new HttpError(

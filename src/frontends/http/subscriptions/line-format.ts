@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http';
+import { escapedBreaks } from '../../../base/json.ts';
 import type { HttpError } from '../http-error.ts';
 
 /** Without this header, nginx keeps the lines until its buffer is full. */
@@ -17,5 +18,5 @@ export function acceptsEvents({ headers }: IncomingMessage): boolean {
 
 /** The last line of a subscription that has failed. */
 export function errorJsonOf({ code, message }: HttpError): string {
-  return JSON.stringify({ error: { code, message } });
+  return escapedBreaks(JSON.stringify({ error: { code, message } }));
 }

@@ -1,7 +1,8 @@
-import { pageBytes } from '../protocol/commands.ts';
-import type { SqlValue } from './change.ts';
-import { contentOf } from './change-finder.ts';
-import type { Pages } from './pages.ts';
+import type { SqlValue } from '../../src/changes/change.ts';
+import { contentOf } from '../../src/changes/change-finder.ts';
+import type { Pages } from '../../src/changes/pages.ts';
+import { pageBytes } from '../../src/protocol/commands.ts';
+import { storedKeyOf } from './native.ts';
 
 /** One version of a database, for little work that does not give way. */
 export interface PagesAtOnce {
@@ -10,10 +11,10 @@ export interface PagesAtOnce {
   page(number: number): Uint8Array | undefined;
 }
 
-/** All rows of a small table, without SQLite. None if there is no such table. @throws DamagedDatabaseError */
+/** All rows of a small table. None if there is no such table. @throws DamagedDatabaseError */
 export function readTable(pages: PagesAtOnce, name: string): (readonly SqlValue[])[] {
   const rows: (readonly SqlValue[])[] = [];
-  for (const step of contentOf(asPages(pages), (table) => table === name)) {
+  for (const step of contentOf(asPages(pages), storedKeyOf, (table) => table === name)) {
     if (step !== undefined && 'new' in step && step.new !== undefined) rows.push(step.new);
   }
   return rows;

@@ -1,0 +1,129 @@
+import { foldedName, itemsOf, type Token, tokensOf } from './tokens.ts';
+
+// ALTER TABLE edits the stored CREATE TABLE statement in place. This file knows where SQLite makes those edits.
+
+const tableConstraint = /^(CONSTRAINT|PRIMARY|UNIQUE|CHECK|FOREIGN)$/;
+
+/** Whether an item in the body of a CREATE TABLE is a table constraint rather than a column. */
+export function isTableConstraint(item: readonly Token[]): boolean {
+  return tableConstraint.test(item[0]?.word ?? '');
+}
+
+/** The definition of a column, in its parts. */
+export interface DeclaredColumn {
+  readonly name: string;
+  readonly type: readonly Token[];
+  readonly constraints: readonly Token[];
+}
+
+const columnConstraint =
+  /^(CONSTRAINT|PRIMARY|UNIQUE|CHECK|NOT|NULL|DEFAULT|COLLATE|REFERENCES|DEFERRABLE|GENERATED|AS)$/;
+
+/** Splits the tokens of a column's definition. */
+export function declaredColumn([name, ...rest]: readonly Token[]): DeclaredColumn {
+  const found = rest.findIndex(({ word }) => columnConstraint.test(word));
+  const typeEnd = found < 0 ? rest.length : found;
+  return { name: name?.text ?? '', type: rest.slice(0, typeEnd), constraints: rest.slice(typeEnd) };
+}
+
+/** The definition of a column, which may be a virtual generated one. */
+export interface ColumnText {
+  readonly name: string;
+  readonly tokens: readonly Token[];
+  /** The position of the column's name. */
+  readonly start: number;
+  /** The position of the comma or parenthesis that follows the definition. */
+  readonly end: number;
+}
+
+/** A name in a REFERENCES clause. */
+export interface Reference {
+  readonly token: Token;
+  /** The folded name of the parent table. */
+  readonly parent: string;
+  /** False if the token names the parent table itself. */
+  readonly isColumn: boolean;
+}
+
+/** The text of a CREATE TABLE statement, with the positions of its parts. */
+export class TableText {
+  readonly sql: string;
+  readonly columns: readonly ColumnText[];
+  /** All tokens in the order of the text, including those in parentheses. */
+  readonly tokens: readonly Token[];
+
+  constructor(sql: string) {
+    const outer = tokensOf(sql);
+    const body = outer.find(({ inner }) => inner !== undefined);
+    const commas = body?.inner?.filter(({ word }) => word === ',') ?? [];
+    this.sql = sql;
+    this.tokens = flattened(outer);
+    this.columns = itemsOf(body?.inner ?? []).flatMap((tokens, at) => {
+      const [name] = tokens;
+      if (name === undefined || isTableConstraint(tokens)) return [];
+      const end = commas[at]?.start ?? (body?.end ?? 0) - 1;
+      return [{ name: name.text, tokens, start: name.start, end }];
+    });
+  }
+
+  get references(): Reference[] {
+    return this.tokens.flatMap(({ word }, at): Reference[] => {
+      const table = this.tokens[at + 1];
+      if (word !== 'REFERENCES' || table === undefined) return [];
+      const parent = foldedName(table.text);
+      const columns = this.tokens[at + 2]?.inner?.filter((token) => token.word !== ',') ?? [];
+      return [table, ...columns].map((token) => ({ token, parent, isColumn: token !== table }));
+    });
+  }
+
+  /** A token as it is written. */
+  spellingOf({ start, end }: Token): string {
+    return this.sql.slice(start, end);
+  }
+
+  /** The text before a token, back to the previous one. Past the last token it is the rest of the statement. */
+  gapBefore(index: number): string {
+    const previous = this.tokens[index - 1];
+    const start = previous?.inner === undefined ? (previous?.end ?? 0) : previous.start + 1;
+    return this.sql.slice(start, this.tokens[index]?.start);
+  }
+
+  /** The statement after DROP COLUMN. */
+  withoutColumn(index: number): TableText {
+    const [column, next] = [this.columns[index], this.columns[index + 1]];
+    if (column === undefined) return this;
+    if (next !== undefined) return this.#without(column.start, next.start);
+    return this.#without(this.sql.lastIndexOf(',', column.start), column.end);
+  }
+
+  /** The statement as it was before ADD COLUMN appended all but the first `count` columns. Undefined if they were not written by ADD COLUMN. */
+  beforeAdding(count: number): TableText | undefined {
+    const { columns } = this;
+    const isAsAppended = columns.every(
+      ({ start, end, tokens }, at) =>
+        at < count ||
+        (this.sql.slice(columns[at - 1]?.end, start) === ', ' && tokens.at(-1)?.end === end),
+    );
+    const [kept, last] = [columns[count - 1], columns.at(-1)];
+    if (!isAsAppended || kept === undefined || last === undefined) return undefined;
+    return kept === last ? this : this.#without(kept.end, last.end);
+  }
+
+  #without(start: number, end: number): TableText {
+    return new TableText(this.sql.slice(0, start) + this.sql.slice(end));
+  }
+}
+
+/** Whether one of the tokens, at any depth, could be one of these names. */
+export function mentions(tokens: readonly Token[], names: readonly string[]): boolean {
+  const folded = names.map(foldedName);
+  return flattened(tokens).some(({ text }) => folded.includes(foldedName(text)));
+}
+
+function flattened(tokens: readonly Token[], into: Token[] = []): Token[] {
+  for (const token of tokens) {
+    into.push(token);
+    if (token.inner !== undefined) flattened(token.inner, into);
+  }
+  return into;
+}

@@ -1,0 +1,48 @@
+import { escapedBreaks, jsonText } from '../base/json.ts';
+
+/*
+ * Format 2 stores events once for both formats of the output. Values are JSON, but a blob, and a text that is not UTF-8, are their bytes as a
+ * string in base64 with a mark before it. A mark begins with a control character, which JSON never contains unescaped.
+ */
+
+const markByte = 0x01;
+export const blobMark = '\x01b';
+export const rawTextMark = '\x01t';
+
+/** `json` writes values as the answers to SQL do. `typed` loses nothing. */
+export const valueFormats = ['json', 'typed'] as const;
+export type ValueFormat = (typeof valueFormats)[number];
+
+const quoteByte = 0x22;
+const blobOpening = Buffer.from('{"base64":');
+const rawTextOpening = Buffer.from('{"textBase64":');
+const closing = Buffer.from('}');
+
+/** Appends stored events to `pieces`, with each marked value as the format writes it. */
+export function renderValues(events: Buffer, format: ValueFormat, pieces: Buffer[]): void {
+  let copied = 0;
+  for (let at = events.indexOf(markByte); at >= 0; at = events.indexOf(markByte, copied)) {
+    pieces.push(events.subarray(copied, at));
+    const isBlob = events[at + 1] === blobMark.charCodeAt(1);
+    const start = at + blobMark.length;
+    copied = events.indexOf(quoteByte, start + 1) + 1 || events.length;
+    const quoted = events.subarray(start, copied);
+    if (format === 'typed') pieces.push(isBlob ? blobOpening : rawTextOpening, quoted, closing);
+    else pieces.push(isBlob ? quoted : decodedText(quoted));
+  }
+  pieces.push(copied === 0 ? events : events.subarray(copied));
+}
+
+/** Release 0.2.0 stored these characters unescaped, and some readers end a line at them. */
+const lineBreaks = ['\u0085', '\u2028', '\u2029'].map((character) => Buffer.from(character));
+
+/** Escapes the line breaks in events of format 1. */
+export function withoutLineBreaks(events: Buffer): Buffer {
+  const hasBreak = lineBreaks.some((bytes) => events.includes(bytes));
+  return hasBreak ? Buffer.from(escapedBreaks(events.toString())) : events;
+}
+
+function decodedText(quoted: Buffer): Buffer {
+  const bytes = Buffer.from(quoted.toString('latin1', 1, quoted.length - 1), 'base64');
+  return Buffer.from(jsonText(bytes.toString()));
+}

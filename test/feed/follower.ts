@@ -1,0 +1,83 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { until } from '../support/until.ts';
+import { Subscriber } from './subscriber.ts';
+
+/** Follows a feed as the manual says, and moves to another server every now and then, also in the middle of a commit. */
+export class Follower {
+  /** Of the initial rows, and of the last commit. */
+  firstCursor;
+  cursor;
+  connections = 0;
+  /** Lines of large transactions. */
+  linesWithoutCursor = 0;
+  database;
+  #lastTexts = [];
+  #failure;
+  #isStopped = false;
+  #running;
+
+  /**
+   * @param parameters of every request, besides `initial` and `after`
+   * @param onCommit gets the lines of each whole commit
+   */
+  constructor(database, addresses, random, parameters, onCommit) {
+    this.database = database;
+    this.#running = this.#run(addresses, random, parameters, onCommit).catch((error) => {
+      this.#failure = error;
+    });
+  }
+
+  /** Waits until the last commit with changes contains `text`. */
+  async until(text) {
+    await until(
+      () => this.#failure !== undefined || this.#lastTexts.some((line) => line.includes(text)),
+      () => `the reader of ${this.database} has ${text}; it is at ${this.cursor}`,
+      2,
+    );
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  async stop() {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  async #run(addresses, random, parameters, onCommit) {
+    while (!this.#isStopped) {
+      const address = addresses[random.int(0, addresses.length - 1)];
+      const start = this.cursor === undefined ? { initial: 'all' } : { after: this.cursor };
+      const path = `${this.database}/changes?${new URLSearchParams({ ...start, ...parameters })}`;
+      const subscriber = await Subscriber.open(address, path).catch(() => undefined);
+      if (subscriber?.status === 200) await this.#read(subscriber, random.int(50, 1500), onCommit);
+      else await pause(100);
+      subscriber?.close();
+      if (![undefined, 200, 503].includes(subscriber?.status)) {
+        throw new Error(`${address}/${path}: ${subscriber.status} ${subscriber.texts}`);
+      }
+    }
+  }
+
+  async #read(subscriber, forMs, onCommit) {
+    this.connections++;
+    let pending = [];
+    for (const end = performance.now() + forMs; performance.now() < end && !this.#isStopped; ) {
+      await pause(20);
+      for (const text of subscriber.texts.splice(0)) {
+        const { changes, cursor, error } = JSON.parse(text);
+        if (['NO_LEADER', 'STOPPING', 'BUSY'].includes(error?.code)) return;
+        if (error !== undefined) throw new Error(text);
+        pending.push(text);
+        if (cursor === undefined) {
+          this.linesWithoutCursor++;
+          continue;
+        }
+        onCommit(pending);
+        if (pending.length > 1 || changes.length > 0) this.#lastTexts = pending;
+        pending = [];
+        this.firstCursor ??= cursor;
+        this.cursor = cursor;
+      }
+      if (subscriber.hasEnded) return;
+    }
+  }
+}
