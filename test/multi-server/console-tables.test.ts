@@ -115,7 +115,7 @@ t.test(
       await shows('-9223372036854775808|none|2.0|4.0');
       await click('Edit row 1');
       await field('id').fill('9223372036854775808');
-      await page.getByText('This is no integer of 64 bits.').waitFor();
+      await page.getByText('This is not a 64-bit integer.').waitFor();
       await field('id').fill('1');
       await click('Save');
       await page.getByText('UNIQUE constraint failed').waitFor();
@@ -170,6 +170,141 @@ t.test(
         await inSql(`SELECT group_concat(${row}, ', ') FROM ${quoted}`),
         "9007199254740992 FF00 NULL 300000, 9007199254740993 FF00 2.0 610D0A63, 0.1  X'00FF' 2D496E66",
       );
+    });
+
+    await t.test('Add and Edit refuse the same input, unless its type is chosen', async (t) => {
+      await database.exec(`CREATE TABLE prices (price REAL, amount INT, total DECIMAL(9, 2));
+        INSERT INTO prices VALUES (2.5, 1, 3), (NULL, NULL, NULL)`);
+      await goTo('databases', 'shop', 'prices');
+      await shows('2.5|1|3');
+      for (const [opener, action] of [
+        ['Add row', 'Add'],
+        ['Edit row 1', 'Save'],
+        ['Edit row 2', 'Save'],
+      ]) {
+        await click(opener);
+        for (const column of ['price', 'amount', 'total']) {
+          await field(column).fill('1,5');
+          await click(action);
+          await page.getByRole('alert').getByText(`${column}: This is not a`).waitFor();
+          await field(column).fill(column === 'total' ? '1.5' : '7');
+        }
+        await finish(action);
+      }
+      await shows('7.0|7|1.5', '7.0|7|1.5', '7.0|7|1.5');
+      await click('Add row');
+      await field('Type of price').selectOption('text');
+      await field('price').fill('1,5');
+      await finish('Add');
+      t.equal(await inSql('SELECT price FROM prices WHERE rowid = 4'), '1,5');
+    });
+
+    await t.test('Escape asks before it discards edits', async (t) => {
+      const question = page.getByRole('dialog', { name: 'Discard your changes?' });
+      await click('Edit row 1');
+      await field('price').press('Escape');
+      await page.locator('dialog').waitFor({ state: 'detached' });
+      await click('Edit row 1');
+      await field('price').fill('8');
+      // A browser would close the dialog by itself at a repeated Escape.
+      for (const state of ['visible', 'detached', 'visible', 'detached', 'visible'] as const) {
+        await page.keyboard.press('Escape');
+        await question.waitFor({ state });
+      }
+      await click('Keep editing');
+      await question.waitFor({ state: 'detached' });
+      t.equal(await field('price').inputValue(), '8');
+      await field('price').press('Escape');
+      await finish('Discard');
+      t.equal(await inSql('SELECT price FROM prices WHERE rowid = 1'), 7);
+    });
+
+    await t.test('search ignores case in any alphabet, and has no wildcards', async () => {
+      await database.exec(`CREATE TABLE words (word);
+        INSERT INTO words VALUES ('Äpfel'), ('МОСКВА'), ('οδός'), ('İstanbul'), ('a*[b]?'), ('axb'),
+          ('x' || char(0) || 'Tail'), (1234), (NULL)`);
+      await goTo('databases', 'shop', 'words');
+      for (const [search, found] of [
+        ['äPF', 'Äpfel'],
+        ['москва', 'МОСКВА'],
+        ['ΟΔΌΣ', 'οδός'],
+        ['istanbul', 'İstanbul'],
+        ['A*', 'a*[b]?'],
+        ['tail', 'x␀Tail'],
+        ['[B]?', 'a*[b]?'],
+        ['23', '1234'],
+        ['İS', 'İstanbul'],
+      ]) {
+        await page.getByLabel('Search all columns').fill(search);
+        await shows(found);
+        await page.getByText('1–1 of 1', { exact: true }).waitFor();
+      }
+    });
+
+    await t.test(
+      'a big table has an exact count and a last page, and confirms a new row',
+      async (t) => {
+        await database.exec(`CREATE TABLE big (id INTEGER PRIMARY KEY, n);
+        INSERT INTO big SELECT value, -value FROM generate_series(1, 12345)`);
+        await goTo('databases', 'shop', 'big');
+        await page.getByText('1–50 of 12,345').waitFor();
+        await click('Add row');
+        await field('n').fill('5');
+        await finish('Add');
+        await page.getByText('Added a row with id 12346.').waitFor();
+        await page.getByText('1–50 of 12,346').waitFor();
+        await click('Open it');
+        t.equal(await field('n').inputValue(), '5');
+        await finish('Cancel');
+        await click('Last');
+        await page.getByText('12,301–12,346 of 12,346').waitFor();
+        await page.getByTitle('n', { exact: true }).click();
+        await shows('12345|-12345');
+        await click('Last');
+        await shows('45|-45', '44|-44');
+        await page.getByLabel('Page number').fill('3');
+        await page.keyboard.press('Enter');
+        await shows('12245|-12245');
+      },
+    );
+
+    await t.test('a new row is confirmed by its key, and an ignored one is not', async () => {
+      await database.exec(`CREATE TABLE pairs (a TEXT, b INT DEFAULT 2,
+        PRIMARY KEY (b, a) ON CONFLICT IGNORE) WITHOUT ROWID`);
+      await goTo('databases', 'shop', 'pairs');
+      await page.getByText('There are no rows yet.').waitFor();
+      for (const outcome of ['Added a row with a x, b 2.', 'has ignored this']) {
+        await click('Add row');
+        await field('a').fill('x');
+        await click('Add');
+        await page.getByText(outcome).waitFor();
+      }
+      await finish('Cancel');
+    });
+
+    await t.test('shadow tables are folded under their virtual table', async (t) => {
+      await database.exec(`CREATE VIRTUAL TABLE my_docs USING fts5(body);
+        CREATE TABLE my_docs_archive (body);
+        CREATE VIEW broken AS SELECT * FROM missing`);
+      await goTo('databases', 'shop');
+      const names = () => page.getByRole('link', { name: /^my_docs/ }).allTextContents();
+      await page.getByRole('link', { name: 'broken' }).waitFor();
+      t.strictSame(await names(), ['my_docs', 'my_docs_archive']);
+      await click('5 shadow tables');
+      await page.getByRole('link', { name: 'my_docs_data' }).waitFor();
+      const suffixes = ['', '_config', '_content', '_data', '_docsize', '_idx', '_archive'];
+      t.strictSame(
+        await names(),
+        suffixes.map((suffix) => `my_docs${suffix}`),
+      );
+      await page.getByRole('link', { name: 'my_docs', exact: true }).click();
+      await click('Add row');
+      await field('body').fill('hello');
+      await finish('Add');
+      await page.getByText('Added a row with rowid 1.').waitFor();
+      await click('Open it');
+      t.equal(await field('body').inputValue(), 'hello');
+      await finish('Cancel');
     });
 
     await t.test('a view, and a viewer who may only read, get no editor', async (t) => {
@@ -237,5 +372,55 @@ t.test(
       await shows('3|item 3|3|6');
       await page.getByText('Live', { exact: true }).waitFor();
     });
+
+    await t.test('missing heartbeats end "Live", and the next one restores it', async (t) => {
+      // The page gets a stream that this test feeds, and a clock that it drives.
+      const driven = await browser.newPage();
+      t.teardown(() => driven.close());
+      driven.setDefaultTimeout(90_000);
+      await driven.clock.install();
+      await driven.addInitScript(`const realFetch = fetch;
+        window.fetch = async (path, init) => {
+          const response = await realFetch(path, init);
+          if (!path.includes('/live?') || !response.ok) return response;
+          const transform = (chunk, out) => window.isMuted || out.enqueue(chunk);
+          return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
+        };`);
+      await driven.goto(`http://${leader.address}/#/databases/shop/orders`);
+      await driven.getByText('Live', { exact: true }).waitFor();
+      await driven.evaluate('window.isMuted = true');
+      await driven.clock.runFor(2500);
+      await driven.getByText('The server has stopped confirming these rows.').waitFor();
+      t.equal(await driven.locator('.table-page .state').innerText(), 'Not current');
+      await driven.evaluate('window.isMuted = false');
+      await driven.getByText('Live', { exact: true }).waitFor();
+    });
+
+    await t.test(
+      'lost servers are listed as conditions, and nothing is live without a leader',
+      async (t) => {
+        const [first, second] = cluster.nodes.filter((node) => node !== follower);
+        const conditions = page.getByRole('list', { name: 'Conditions' });
+        await goTo('');
+        await first.process.kill();
+        await conditions.getByText('warning · no_spare_voter').waitFor();
+        await conditions.getByText(`Next step: ${first.address} does not answer`).waitFor();
+        await goTo('databases', 'shop', 'orders');
+        await page.getByText('Live', { exact: true }).waitFor();
+        await second.process.kill();
+        // Both labels are read in the same frame.
+        let labels: string[] = [];
+        await until(
+          async () => {
+            labels = await page.locator('.state').allTextContents();
+            return labels[0] === 'No leader';
+          },
+          () => `the header says "No leader", not "${labels[0]}"`,
+        );
+        t.equal(labels[1], 'Not current');
+        await goTo('');
+        await conditions.getByText('critical · no_leader').waitFor();
+      },
+    );
   },
 );

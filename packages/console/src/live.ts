@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { ratesBetween } from '../../../src/operations/observe/load-rates.ts';
-import { ask, type Load, type Moment, RequestFailed, type Status } from './api.ts';
+import { ask, type Load, type Moment, noAnswer, RequestFailed, type Status } from './api.ts';
 import { completed, knownConditions } from './follower-view.ts';
 
 /** What the console knows of the server now. */
@@ -15,6 +15,8 @@ export interface Live {
 }
 
 const INTERVAL_MS = 1000;
+/** A server that hangs keeps its connections open, so the page reports it long before the request times out. */
+const OVERDUE_MS = 3000;
 const LONG_PAUSE_MS = 15_000;
 /** As much as the server remembers. */
 const SHOWN_MS = 1_800_000;
@@ -30,7 +32,11 @@ export function useLive(): Live | string | undefined {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const look = async (): Promise<void> => {
       if (!document.hidden) {
+        const overdue = setTimeout(() => {
+          if (known !== undefined) setLive({ ...known, problem: noAnswer().message });
+        }, OVERDUE_MS);
         const answer = await next(known);
+        clearTimeout(overdue);
         if (typeof answer !== 'string') known = answer;
         setLive(answer);
       }

@@ -18,6 +18,7 @@ export interface Result {
   readonly cols: readonly { readonly name: string | null; readonly decltype?: string | null }[];
   readonly rows: readonly (readonly Cell[])[];
   readonly affected_row_count: number;
+  readonly last_insert_rowid?: string | null;
 }
 
 interface StepError {

@@ -136,8 +136,9 @@ function Card({ at, member, status }: { at: Place; member: Member; status: Statu
   );
 }
 
-function lagOf({ connected, matchIndex, role }: Member, { lastIndex }: Status): string {
+function lagOf({ connected, matchIndex, role }: Member, { lastIndex, leader }: Status): string {
   if (role === 'spare') return 'waits until it is needed';
+  if (leader === undefined) return 'has no leader';
   if (matchIndex === undefined) return connected === undefined ? 'follows' : 'connected';
   const lag = Math.max(0, lastIndex - matchIndex);
   return lag < 50 ? 'has everything' : `${number(lag)} entries behind`;

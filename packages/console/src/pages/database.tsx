@@ -5,7 +5,7 @@ import { Connect } from '../components/connect.tsx';
 import { ImportDatabase, managedPath } from '../components/database-dialogs.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
-import { bytes, number } from '../format.ts';
+import { bytes, counted, number } from '../format.ts';
 import { quoted, runSql, ScriptStopped, textOf } from '../sql.ts';
 
 interface DatabasePageProps {
@@ -20,6 +20,8 @@ interface TableInfo {
   readonly kind: string;
   readonly sql: string;
   readonly rows: string;
+  /** For a shadow table, the virtual table that keeps its content there. */
+  readonly owner: string | undefined;
 }
 
 /** One database: its tables, its file, and how clients reach it. */
@@ -28,6 +30,33 @@ export function DatabasePage({ database, sizeBytes, status, mayImport }: Databas
   const [problem, setProblem] = useState<string>();
   const [isImporting, setImporting] = useState(false);
   const [showsUrls, setShowsUrls] = useState(false);
+  const [unfolded, setUnfolded] = useState<readonly string[]>([]);
+  const shadowsOf = (name: string): TableInfo[] =>
+    tables?.filter(({ owner }) => owner === name) ?? [];
+  const listed = tables
+    ?.filter(({ owner }) => owner === undefined)
+    .flatMap((table) => [table, ...(unfolded.includes(table.name) ? shadowsOf(table.name) : [])]);
+  const nameCell = ({ kind, name, owner }: TableInfo) => {
+    const shadows = kind === 'virtual' ? shadowsOf(name).length : 0;
+    const isUnfolded = unfolded.includes(name);
+    const toggle = (): void =>
+      setUnfolded(isUnfolded ? unfolded.filter((one) => one !== name) : [...unfolded, name]);
+    return (
+      <>
+        <a
+          class={`long-name ${owner === undefined ? '' : 'shadow-table'}`}
+          href={addressOf('databases', database, name)}
+        >
+          {name}
+        </a>
+        {shadows > 0 && (
+          <button type="button" class="plain fold" aria-expanded={isUnfolded} onClick={toggle}>
+            {counted(shadows, 'shadow table')}
+          </button>
+        )}
+      </>
+    );
+  };
   useEffect(() => {
     if (isImporting) return undefined;
     const left = new AbortController();
@@ -74,21 +103,14 @@ export function DatabasePage({ database, sizeBytes, status, mayImport }: Databas
           </div>
         </div>
         {problem && <Notice tone="bad">{problem}</Notice>}
-        {tables && (
+        {listed && (
           <Table
             label="Tables"
-            rows={tables}
+            rows={listed}
             keyOf={({ name }) => name}
             empty="This database has no tables. Create one in the SQL editor."
             columns={[
-              {
-                title: 'Name',
-                cell: ({ name }) => (
-                  <a class="long-name" href={addressOf('databases', database, name)}>
-                    {name}
-                  </a>
-                ),
-              },
+              { title: 'Name', cell: nameCell },
               { title: 'Rows', isNumber: true, cell: ({ rows }) => rows },
               { title: 'Kind', minor: true, cell: ({ kind }) => kind },
               {
@@ -114,15 +136,22 @@ async function readTables(
   signal: AbortSignal,
   show: (tables: readonly TableInfo[]) => void,
 ): Promise<void> {
-  const list =
-    "SELECT name, type, sql FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY name";
+  const list = `SELECT s.name, l.type, s.sql
+    FROM pragma_table_list AS l JOIN sqlite_schema AS s ON s.name = l.name AND s.type IN ('table', 'view')
+    WHERE l.schema = 'main' AND s.name NOT LIKE 'sqlite!_%' ESCAPE '!' ORDER BY s.name`;
   const [result] = await runSql(database, [list], signal);
-  let tables = (result?.rows ?? []).map((row): TableInfo => {
-    const [name = '', kind = '', sql = ''] = row.map(textOf);
-    return { name, kind, sql, rows: '…' };
+  const rows = (result?.rows ?? []).map((row) => row.map(textOf));
+  const virtualTables = rows.flatMap(([name = '', kind]) => (kind === 'virtual' ? [name] : []));
+  let tables = rows.map(([name = '', kind = '', sql = '']): TableInfo => {
+    // SQLite names a shadow table after its virtual table, followed by an underscore and a suffix.
+    const prefix = name.slice(0, name.lastIndexOf('_'));
+    const owner = kind === 'shadow' ? virtualTables.find((one) => one === prefix) : undefined;
+    return { name, kind, sql, rows: '…', owner };
   });
   show(tables);
-  for (const [at, table] of tables.entries()) {
+  // Folded tables and views, which may be slow, do not hold up the counts of ordinary tables.
+  const rank = ({ kind }: TableInfo): number => ['shadow', 'view'].indexOf(kind);
+  for (const [at, table] of [...tables.entries()].sort(([, a], [, b]) => rank(a) - rank(b))) {
     tables = tables.with(at, { ...table, rows: await countOf(database, table.name, signal) });
     show(tables);
   }
@@ -130,8 +159,8 @@ async function readTables(
 
 async function countOf(database: string, table: string, signal: AbortSignal): Promise<string> {
   try {
-    const [counted] = await runSql(database, [`SELECT count(*) FROM ${quoted(table)}`], signal);
-    return number(Number(counted?.rows[0]?.map(textOf)));
+    const [result] = await runSql(database, [`SELECT count(*) FROM ${quoted(table)}`], signal);
+    return number(Number(result?.rows[0]?.map(textOf)));
   } catch (error) {
     // A view can outlive its tables. Its own page tells the error.
     if (error instanceof ScriptStopped) return '–';

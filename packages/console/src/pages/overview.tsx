@@ -1,10 +1,10 @@
 import type { LogEntry } from '../api.ts';
 import { Chart } from '../components/chart.tsx';
 import { ClusterPicture } from '../components/cluster-picture.tsx';
-import { Notice } from '../components/notice.tsx';
+import { Conditions } from '../components/conditions.tsx';
 import { bytes, clock, details, number, time } from '../format.ts';
 import { usePolled } from '../live.ts';
-import { capital, stateOf, titleOf, toneOf } from '../state.ts';
+import { stateOf } from '../state.ts';
 import type { PageProps } from './page-props.ts';
 
 /** How the cluster is now, and what it does. */
@@ -25,16 +25,8 @@ export function Overview({ live }: PageProps) {
             )}
           </p>
         </div>
-        {live.conditions.map((one) => (
-          <Notice key={`${one.name} ${one.address} ${one.cause}`} tone={toneOf(one)}>
-            <b title={one.name}>
-              {titleOf(one)}
-              {one.address && ` on ${one.address}`}
-            </b>
-            : {one.cause}. {capital(one.next)}.
-          </Notice>
-        ))}
         <ClusterPicture status={status} writesPerSecond={last?.writes.perSecond ?? 0} />
+        <Conditions conditions={live.conditions} />
       </section>
       <section class="panel">
         <Chart

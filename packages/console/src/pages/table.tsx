@@ -1,14 +1,17 @@
+import { Fragment } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { addressOf, setParameters } from '../address.ts';
 import { Notice } from '../components/notice.tsx';
 import type { Live } from '../live.ts';
 import { whyOutOfTouch } from '../state.ts';
-import { whyReadOnly } from '../table/description.ts';
-import { RowEdits } from '../table/edits.ts';
+import { ValueText } from '../table/cell.tsx';
+import { type Description, whyReadOnly } from '../table/description.ts';
+import { type AddedRow, RowEdits } from '../table/edits.ts';
 import { Filters } from '../table/filters.tsx';
 import { Grid } from '../table/grid.tsx';
 import { type Row, type Shown, useLiveRows } from '../table/live-rows.ts';
 import { Pager } from '../table/pager.tsx';
+import { useRowCount } from '../table/row-count.ts';
 import { type OpenRow, RowEditor } from '../table/row-editor.tsx';
 import { Schema } from '../table/schema.tsx';
 import { parametersOf, type View, viewOf } from '../table/view.ts';
@@ -36,18 +39,26 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
   const { shown, problem } = rows;
   const silence = rows.isSilent ? 'The server has stopped confirming these rows.' : undefined;
   const doubt = whyOutOfTouch(live) ?? silence;
+  const total = useRowCount(database, shown, live.status);
+  const [added, setAdded] = useState<AddedRow>();
   const [openRow, setOpenRow] = useState<OpenRow>();
   const [rowProblem, setRowProblem] = useState<string>();
   const [showsSchema, setShowsSchema] = useState(true);
   const grid = useRef<HTMLElement>(null);
   const change = (part: Partial<View>): void => {
     setRowProblem(undefined);
+    setAdded(undefined);
     setParameters(parametersOf({ ...view, page: 0, ...part }));
   };
   useEffect(() => grid.current?.scrollTo({ top: 0 }), [shown?.view]);
 
-  const open = async ({ table }: Shown, row: Row, column?: number): Promise<void> => {
+  const open = async (
+    table: Description,
+    row: Pick<Row, 'identity'> & Partial<Row>,
+    column?: number,
+  ): Promise<void> => {
     const { identity } = row;
+    setAdded(undefined);
     try {
       const isFindable = table.identity.length > 0;
       const values = isFindable ? await new RowEdits(database, table).read(identity) : row.values;
@@ -56,6 +67,10 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
     } catch (error) {
       setRowProblem((error as Error).message);
     }
+  };
+  const addRow = (table: Description): void => {
+    setAdded(undefined);
+    setOpenRow({ table });
   };
   const readOnly = mayWrite === false ? 'You may only read.' : shown && whyReadOnly(shown.table);
   const isLoaded =
@@ -82,6 +97,14 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
       {doubt && !problem && !live.problem && (
         <Notice tone="warn">
           {doubt} {shown && 'The rows may be out of date.'}
+        </Notice>
+      )}
+      {added && shown && !openRow && (
+        <Notice tone="good">
+          Added a row with <Key row={added} />.{' '}
+          <button type="button" class="plain" onClick={() => void open(shown.table, added)}>
+            Open it
+          </button>
         </Notice>
       )}
       {rowProblem && <Notice tone="warn">{rowProblem}</Notice>}
@@ -117,7 +140,7 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
               Schema
             </button>
             {!readOnly && (
-              <button type="button" class="main" onClick={() => setOpenRow({ table: shown.table })}>
+              <button type="button" class="main" onClick={() => addRow(shown.table)}>
                 Add row
               </button>
             )}
@@ -134,11 +157,11 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
                   shown={shown}
                   action={readOnly ? 'View' : 'Edit'}
                   sortBy={(sort) => change({ sort })}
-                  open={(row, column) => void open(shown, row, column)}
+                  open={(row, column) => void open(shown.table, row, column)}
                 />
                 {shown.rows.length === 0 && <p class="quiet">{whyEmpty(shown)}</p>}
               </section>
-              <Pager shown={shown} view={view} change={change} />
+              <Pager shown={shown} total={total} view={view} change={change} />
             </div>
             {showsSchema && <Schema table={shown.table} />}
           </div>
@@ -149,10 +172,24 @@ export function TablePage({ live, database, table, parameters, mayWrite }: Table
           database={database}
           row={openRow}
           mayWrite={!readOnly}
+          onAdded={setAdded}
           close={() => setOpenRow(undefined)}
         />
       )}
     </section>
+  );
+}
+
+function Key({ row }: { row: AddedRow }) {
+  return (
+    <>
+      {row.key.map(({ column, value }, at) => (
+        <Fragment key={column}>
+          {at > 0 && ', '}
+          {column} <ValueText value={value} />
+        </Fragment>
+      ))}
+    </>
   );
 }
 

@@ -20,8 +20,10 @@ export interface Description {
   /** `table`, `view`, `virtual`, or `shadow` for a table in which a virtual one keeps its content. */
   readonly kind: string;
   readonly columns: readonly Column[];
-  /** The expressions that tell one row from all others, with `t` for the table. None: the rows cannot be told apart. */
+  /** The names of the columns, or of the rowid, that tell one row from all others. None: the rows cannot be told apart. */
   readonly identity: readonly string[];
+  /** The identity is the rowid. */
+  readonly hasRowid: boolean;
   /** The table itself, its indexes and its triggers. */
   readonly definitions: readonly {
     readonly type: string;
@@ -75,17 +77,18 @@ export async function describe(
   );
   const keyPlaces = shown.map((column) => Number(column[2]));
   const key = columns
-    .map(({ name }, at) => ({ sql: columnSql(name), place: keyPlaces[at] ?? 0 }))
+    .map(({ name }, at) => ({ name, place: keyPlaces[at] ?? 0 }))
     .filter(({ place }) => place > 0)
     .sort((a, b) => a.place - b.place);
   const taken = allColumns.map(([column]) => column?.toLowerCase());
   const rowid = ['_rowid_', 'rowid', 'oid'].find((one) => !taken.includes(one));
-  const rowidSql = kind === 'view' || rowid === undefined ? [] : [`t.${rowid}`];
+  const rowidNames = kind === 'view' || rowid === undefined ? [] : [rowid];
   return {
     name,
     kind,
     columns,
-    identity: withoutRowid === '1' ? key.map(({ sql }) => sql) : rowidSql,
+    identity: withoutRowid === '1' ? key.map(({ name }) => name) : rowidNames,
+    hasRowid: withoutRowid !== '1' && rowidNames.length > 0,
     definitions: definitions.map(([type = '', name = '', sql = '']) => ({ type, name, sql })),
     stamp: stamp[0]?.[0] ?? '',
   };

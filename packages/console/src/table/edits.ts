@@ -15,6 +15,14 @@ import {
 /** A longer value is shown only in part, and cannot be edited. */
 const EDITED_BYTES = 256 * 1024;
 
+/** A row that has just been inserted. */
+export interface AddedRow {
+  /** See `Row.identity`. */
+  readonly identity: string;
+  /** The primary key, or the rowid in a table without one. */
+  readonly key: readonly { readonly column: string; readonly value: StoredValue }[];
+}
+
 /** Reads and writes single rows. A write happens only if the row is still the one that was read. Each method throws `RequestFailed`. */
 export class RowEdits {
   readonly #database: string;
@@ -32,13 +40,29 @@ export class RowEdits {
     return result?.rows[0]?.map((cell) => decoded(textOf(cell)));
   }
 
-  /** Columns without a value get their defaults. False: a trigger or a conflict clause has ignored the row. */
-  insert(values: ReadonlyMap<string, Value>): Promise<boolean> {
-    const insert = `INSERT INTO ${quoted(this.#table.name)}`;
-    if (values.size === 0) return this.#write([insert, 'DEFAULT VALUES']);
+  /** Columns without a value get their defaults. Returns undefined when a trigger or a conflict clause has ignored the row. */
+  async insert(values: ReadonlyMap<string, Value>): Promise<AddedRow | undefined> {
+    const { columns, identity, kind, name } = this.#table;
     const names = [...values.keys()].map(quoted).join(', ');
     const list = joined([...values.values()].map(fragmentOf), ', ');
-    return this.#write([insert, `(${names}) VALUES (`, list, ')']);
+    const row = values.size === 0 ? ['DEFAULT VALUES'] : [`(${names}) VALUES (`, list, ')'];
+    const keyNames = columns.filter(({ isKey }) => isKey).map((column) => column.name);
+    // RETURNING does not see the rowid that a virtual table assigns.
+    const usesLastRowid = kind === 'virtual' && this.#table.hasRowid;
+    const returned = [...identity, ...keyNames].map((column) => encodedSql(quoted(column)));
+    const returning = usesLastRowid ? '' : `RETURNING ${returned.join(', ')}`;
+    const [result] = await runSql(this.#database, [
+      joined([`INSERT INTO ${quoted(name)}`, ...row, returning]),
+    ]);
+    const rowid = result?.last_insert_rowid;
+    const encoded = usesLastRowid && rowid ? [`integer:${rowid}`] : result?.rows[0]?.map(textOf);
+    if (encoded === undefined) return undefined;
+    const hasKey = encoded.length > identity.length;
+    const key = (hasKey ? keyNames : ['rowid']).map((column, at) => ({
+      column,
+      value: decoded(encoded[hasKey ? identity.length + at : 0] ?? ''),
+    }));
+    return { identity: encoded.slice(0, identity.length).join(' '), key };
   }
 
   /** Writes only the given columns. False: nothing was changed. */
@@ -70,7 +94,7 @@ export class RowEdits {
   #isRow(identity: string): Fragment {
     const values = identity.split(' ').map(decoded);
     const conditions = values.map((value, at) =>
-      joined([`${this.#table.identity[at]} =`, storedFragment(value)]),
+      joined([`${columnSql(this.#table.identity[at] ?? '')} =`, storedFragment(value)]),
     );
     return joined(conditions, ' AND ');
   }

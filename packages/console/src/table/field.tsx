@@ -1,14 +1,9 @@
 import { bytes } from '../format.ts';
 import { ValueText } from './cell.tsx';
-import { type Column, holdsTexts } from './description.ts';
+import type { Column } from './description.ts';
+import { type Entry, typeFor } from './entry.ts';
 import { traitsOf } from './schema.tsx';
-import { likelyType, problemOf, type StoredValue, type Value, type ValueType } from './values.ts';
-
-/** What somebody has entered for a column. */
-export interface Entry extends Value {
-  /** Otherwise the type follows the text. */
-  readonly isTypeFixed: boolean;
-}
+import { problemOf, type StoredValue, type Value, type ValueType } from './values.ts';
 
 interface FieldProps {
   readonly column: Column;
@@ -45,18 +40,19 @@ export function Field({
   const isLocked = !mayWrite || column.isGenerated || stored?.isCut === true;
   const text = value === undefined || value.type === 'null' ? '' : value.text;
   const type = (typed: string): void => {
-    const keepsType = value !== undefined && value.type !== 'null' && entry?.isTypeFixed !== false;
     // A text area turns all line ends into line feeds.
     const hasOnlyCrLf = stored?.text.includes('\r\n') && !/(^|[^\r])\n/.test(stored.text);
     const text = hasOnlyCrLf ? typed.replaceAll('\n', '\r\n') : typed;
-    if (keepsType) enter({ type: value.type, text, isTypeFixed: true });
-    else enter(text === '' ? undefined : { type: typeFor(column, text), text, isTypeFixed: false });
+    const hasValue = stored !== undefined && stored.type !== 'null';
+    if (entry?.isTypeChosen && entry.type !== 'null') enter({ ...entry, text });
+    else if (text === '' && !hasValue) enter(undefined);
+    else enter({ type: typeFor(column, text, stored), text, isTypeChosen: false });
   };
   const choose = (chosen: string): void =>
     enter(
       chosen === ''
         ? undefined
-        : { type: chosen as ValueType, text: value?.text ?? '', isTypeFixed: true },
+        : { type: chosen as ValueType, text: value?.text ?? '', isTypeChosen: true },
     );
   const submitOnEnter = (event: KeyboardEvent): void => {
     const isLineEnd = event.shiftKey || (text.includes('\n') && !event.ctrlKey && !event.metaKey);
@@ -95,7 +91,7 @@ export function Field({
           </option>
         ))}
       </select>
-      {problem && <p class="remark bad">{problem}</p>}
+      {problem && <p class="remark bad">{problem} Correct it, or choose another type.</p>}
       {stored?.isCut && (
         <p class="remark quiet">This is only the start of {bytes(stored.bytes)}.</p>
       )}
@@ -106,11 +102,6 @@ export function Field({
       )}
     </div>
   );
-}
-
-function typeFor(column: Column, text: string): ValueType {
-  if (holdsTexts(column)) return 'text';
-  return /blob/i.test(column.type) ? 'blob' : likelyType(text);
 }
 
 function placeholderOf({ defaultSql, isGenerated }: Column, value: Value | undefined): string {

@@ -1,22 +1,26 @@
+import { useState } from 'preact/hooks';
 import { number } from '../format.ts';
 import type { Shown } from './live-rows.ts';
-import { mostCounted, pageSizes, type View } from './view.ts';
+import { pageSizes, type View } from './view.ts';
 
 interface PagerProps {
   readonly shown: Shown;
+  /** The number of rows on all pages, once it is known. */
+  readonly total: number | undefined;
   /** The view that was asked for last, which may be ahead of the one that is shown. */
   readonly view: View;
   readonly change: (part: Partial<View>) => void;
 }
 
-export function Pager({ shown, view: { page, pageSize }, change }: PagerProps) {
+export function Pager({ shown, total, view: { page, pageSize }, change }: PagerProps) {
   const { count, rows } = shown;
   const first = shown.view.page * shown.view.pageSize;
-  const total = count < mostCounted(shown.view) ? number(count) : `${number(count)} or more`;
+  const totalText = total === undefined ? `${number(count)} or more` : number(total);
+  const pages = total === undefined ? undefined : Math.max(1, Math.ceil(total / pageSize));
   return (
     <div class="buttons pager">
       <span class="quiet">
-        {rows.length > 0 && `${number(first + 1)}–${number(first + rows.length)} of ${total}`}
+        {rows.length > 0 && `${number(first + 1)}–${number(first + rows.length)} of ${totalText}`}
       </span>
       <span class="space" />
       <select
@@ -30,6 +34,7 @@ export function Pager({ shown, view: { page, pageSize }, change }: PagerProps) {
           </option>
         ))}
       </select>
+      <PageNumber page={page} pages={pages} goTo={(page) => change({ page })} />
       <span class="buttons">
         <button type="button" disabled={page === 0} onClick={() => change({ page: 0 })}>
           First
@@ -39,12 +44,50 @@ export function Pager({ shown, view: { page, pageSize }, change }: PagerProps) {
         </button>
         <button
           type="button"
-          disabled={(page + 1) * pageSize >= count}
+          disabled={(page + 1) * pageSize >= (total ?? count)}
           onClick={() => change({ page: page + 1 })}
         >
           Next
         </button>
+        <button
+          type="button"
+          disabled={pages === undefined || page === pages - 1}
+          onClick={() => change({ page: (pages ?? 1) - 1 })}
+        >
+          Last
+        </button>
       </span>
     </div>
+  );
+}
+
+interface PageNumberProps {
+  readonly page: number;
+  readonly pages: number | undefined;
+  readonly goTo: (page: number) => void;
+}
+
+function PageNumber({ page, pages, goTo }: PageNumberProps) {
+  // The page is redrawn every second, which must not reset a number that is being typed.
+  const [draft, setDraft] = useState<string>();
+  const commit = (text: string): void => {
+    setDraft(undefined);
+    const wanted = Math.min(Math.trunc(Number(text)), pages ?? Number.POSITIVE_INFINITY);
+    if (wanted >= 1) goTo(wanted - 1);
+  };
+  return (
+    <label class="quiet">
+      Page{' '}
+      <input
+        type="number"
+        aria-label="Page number"
+        min={1}
+        max={pages}
+        value={draft ?? page + 1}
+        onInput={({ currentTarget }) => setDraft(currentTarget.value)}
+        onChange={({ currentTarget }) => commit(currentTarget.value)}
+      />
+      {pages !== undefined && ` of ${number(pages)}`}
+    </label>
   );
 }

@@ -3,8 +3,9 @@ import { RequestFailed } from '../api.ts';
 import { Confirm } from '../components/confirm.tsx';
 import { Dialog } from '../components/dialog.tsx';
 import type { Description } from './description.ts';
-import { RowEdits } from './edits.ts';
-import { type Entry, Field } from './field.tsx';
+import { type AddedRow, RowEdits } from './edits.ts';
+import { differs, type Entry } from './entry.ts';
+import { Field } from './field.tsx';
 import { problemOf, type StoredValue } from './values.ts';
 
 /** A row in the editor. */
@@ -21,11 +22,12 @@ interface RowEditorProps {
   readonly database: string;
   readonly row: OpenRow;
   readonly mayWrite: boolean;
+  readonly onAdded: (row: AddedRow) => void;
   readonly close: () => void;
 }
 
 /** Shows one row with its whole values, and changes, deletes or adds it. */
-export function RowEditor({ database, row, mayWrite, close }: RowEditorProps) {
+export function RowEditor({ database, row, mayWrite, onAdded, close }: RowEditorProps) {
   const { table } = row;
   const [stored, setStored] = useState(row.stored);
   const [entries, setEntries] = useState<ReadonlyMap<string, Entry>>(new Map());
@@ -34,14 +36,11 @@ export function RowEditor({ database, row, mayWrite, close }: RowEditorProps) {
 
   /** After a write without an effect: shows the row as it is now, and says what has happened. */
   const explain = async (again: string): Promise<never> => {
-    const ignored = new RequestFailed(
-      'A trigger or a conflict clause of the table has ignored this.',
-    );
-    if (stored === undefined) throw ignored;
+    if (stored === undefined) throw ignored();
     const values = await edits.read(stored.identity);
     if (values === undefined)
       throw new RequestFailed('Somebody has deleted this row, or changed its key.');
-    if (values.every(({ encoded }, at) => encoded === stored.values[at]?.encoded)) throw ignored;
+    if (values.every(({ encoded }, at) => encoded === stored.values[at]?.encoded)) throw ignored();
     setStored({ ...stored, values });
     throw new RequestFailed(
       `Somebody has changed this row meanwhile, so nothing was written. ${again}`,
@@ -52,11 +51,13 @@ export function RowEditor({ database, row, mayWrite, close }: RowEditorProps) {
       const problem = problemOf(entry);
       if (problem !== undefined) throw new RequestFailed(`${name}: ${problem}`);
     }
-    if (stored !== undefined && entries.size === 0) return;
-    const isWritten = await (stored
-      ? edits.update(stored.identity, stored.values, entries)
-      : edits.insert(entries));
-    if (!isWritten) await explain('Save again to write your values over theirs.');
+    if (stored === undefined) {
+      const added = await edits.insert(entries);
+      if (added === undefined) throw ignored();
+      onAdded(added);
+    } else if (entries.size > 0 && !(await edits.update(stored.identity, stored.values, entries))) {
+      await explain('Save again to write your values over theirs.');
+    }
   };
   const remove = async (): Promise<void> => {
     if (stored && !(await edits.delete(stored.identity, stored.values))) {
@@ -77,12 +78,17 @@ export function RowEditor({ database, row, mayWrite, close }: RowEditorProps) {
       Delete
     </button>
   );
+  const hasEdits = table.columns.some(({ name }, at) => {
+    const entry = entries.get(name);
+    return entry !== undefined && differs(entry, stored?.values[at]);
+  });
   const action = stored ? 'Save' : 'Add';
   return (
     <>
       <Dialog
         title={`${stored ? 'Row' : 'New row'} of ${table.name}`}
         isWide
+        hasEdits={hasEdits}
         action={mayWrite ? action : undefined}
         otherButtons={deleteButton}
         run={save}
@@ -112,4 +118,8 @@ export function RowEditor({ database, row, mayWrite, close }: RowEditorProps) {
       )}
     </>
   );
+}
+
+function ignored(): RequestFailed {
+  return new RequestFailed('A trigger or a conflict clause of the table has ignored this.');
 }

@@ -78,8 +78,9 @@ export function fragmentOf({ type, text }: Value): Fragment {
 
 /** Why a text is no value of its type. */
 export function problemOf({ type, text }: Value): string | undefined {
-  if (type === 'integer' && !isInteger(text)) return 'This is no integer of 64 bits.';
-  if (type === 'real' && !isDecimal(text) && !/^-?inf$/i.test(text)) return 'This is no number.';
+  if (type === 'integer' && !isInteger(text)) return 'This is not a 64-bit integer.';
+  if (type === 'real' && !isDecimal(text) && !/^-?inf$/i.test(text))
+    return 'This is not a number, such as 1.5.';
   if (type === 'blob' && !/^([\da-f]{2})*$/i.test(hexIn(text))) {
     return 'A blob has two hexadecimal digits for each byte.';
   }

@@ -6,6 +6,7 @@ import {
   schemaStamp,
   tableSql,
 } from './description.ts';
+import { containsSql } from './search.ts';
 import {
   encodedSql,
   type Fragment,
@@ -94,25 +95,43 @@ export function mostCounted({ page, pageSize }: View): number {
  * of the schema. Each other row has the identity and the values of a row, encoded.
  */
 export function queryOf(table: Description, view: View): Fragment {
-  const from = joined([`FROM ${tableSql(table)} WHERE`, conditionOf(table, view)]);
-  const identity = table.identity.map((sql) => encodedSql(sql)).join(" || ' ' || ") || "''";
+  const identity = table.identity.map((name) => encodedSql(columnSql(name))).join(" || ' ' || ");
   const values = table.columns.map(({ name }) => encodedSql(columnSql(name), SHOWN_BYTES));
-  const { sort, page, pageSize } = view;
-  const sorted = table.columns.filter(({ name }) => name === sort?.column);
-  // The identity gives equal values an order, so that no row is on two pages.
-  const terms = [...sorted.map(({ name }) => columnSql(name)), ...table.identity];
-  const order = terms.map((sql) => (sort?.falls && sorted.length > 0 ? `${sql} DESC` : sql));
   return joined([
     'SELECT (SELECT count(*) FROM (SELECT 1',
-    from,
+    matchingRows(table, view),
     `LIMIT ${mostCounted(view)})),`,
     { sql: schemaStamp, args: textFragment(table.name).args },
     ', NULL'.repeat(values.length - 1),
-    `UNION ALL SELECT * FROM (SELECT ${identity}, ${values.join(', ')}`,
-    from,
-    order.length > 0 ? `ORDER BY ${order.join(', ')}` : '',
-    `LIMIT ${pageSize} OFFSET ${page * pageSize})`,
+    `UNION ALL SELECT * FROM (SELECT ${identity || "''"}, ${values.join(', ')}`,
+    rowsOfPage(table, view),
+    ')',
   ]);
+}
+
+/** Counts the rows of all pages, however long that takes. */
+export function countQueryOf(table: Description, view: View): Fragment {
+  return joined(['SELECT count(*)', matchingRows(table, view)]);
+}
+
+function matchingRows(table: Description, view: View): Fragment {
+  return joined([`FROM ${tableSql(table)} WHERE`, conditionOf(table, view)]);
+}
+
+function rowsOfPage(table: Description, view: View): Fragment {
+  const { sort, page, pageSize } = view;
+  const sorted = table.columns.filter(({ name }) => name === sort?.column).map(({ name }) => name);
+  const direction = sort?.falls && sorted.length > 0 ? ' DESC' : '';
+  // The identity gives equal values an order, so that no row is on two pages.
+  const terms = [...sorted, ...table.identity].map((name) => columnSql(name) + direction);
+  const order = terms.length > 0 ? `ORDER BY ${terms.join(', ')}` : '';
+  const limit = `LIMIT ${pageSize}`;
+  const rows = joined([matchingRows(table, view), order, limit, `OFFSET ${page * pageSize}`]);
+  if (sorted.length === 0 || !table.hasRowid || table.kind === 'virtual') return rows;
+  // Only the rowids are sorted. Otherwise the last page would encode and keep every row of the table.
+  const rowid = columnSql(table.identity[0] ?? '');
+  const from = `FROM ${tableSql(table)} WHERE ${rowid} IN (SELECT ${rowid}`;
+  return joined([from, rows, ')', order, limit]);
 }
 
 export function needsText({ operator }: Filter): boolean {
@@ -128,7 +147,7 @@ function conditionOf({ columns }: Description, { search, filters }: View): Fragm
   if (search !== '') {
     // A chain of ORs would be too deep an expression for a table with many columns.
     const matches = joined(
-      columns.map((column) => containing(column, search)),
+      columns.map(({ name }) => containsSql(columnSql(name), search)),
       ', ',
     );
     conditions.push(joined(['1 IN (', matches, ')']));
@@ -138,7 +157,7 @@ function conditionOf({ columns }: Description, { search, filters }: View): Fragm
 
 function filterCondition(column: Column, { operator, text }: Filter): Fragment {
   const name = columnSql(column.name);
-  if (operator === 'contains') return containing(column, text);
+  if (operator === 'contains') return containsSql(name, text);
   if (operator === 'is NULL' || operator === 'is not NULL') return joined([name, operator]);
   const isBlob = /^x'.*'$/i.test(text) && problemOf({ type: 'blob', text }) === undefined;
   const type = holdsTexts(column) ? 'text' : likelyType(text);
@@ -148,8 +167,4 @@ function filterCondition(column: Column, { operator, text }: Filter): Fragment {
   if (operator === '=') return joined([name, 'IN', either]);
   if (operator === '≠') return joined([`(${name} IS NULL OR ${name} NOT IN`, either, ')']);
   return joined([name, operator.replace('≤', '<=').replace('≥', '>='), value]);
-}
-
-function containing({ name }: Column, text: string): Fragment {
-  return joined([`instr(lower(${columnSql(name)}), lower(`, textFragment(text), ')) > 0']);
 }
