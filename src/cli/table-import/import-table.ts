@@ -5,6 +5,7 @@ import { isUncertain } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { counted } from '../../base/trace.ts';
 import { quotedName } from '../../formats/sql-names.ts';
+import { disablePretenuring } from '../../runtime/process/heap-options.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { csvTable } from './csv-table.ts';
@@ -76,6 +77,7 @@ export async function loadTable(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   refuseContradictions(options);
+  disablePretenuring();
   const bar = new ProgressBar(terminal, options.table);
   file.onRead = (bytes) => {
     if (signal?.aborted) throw errorOfSignal(signal);

@@ -47,3 +47,8 @@ export function setHeapOptions(hasSmallHeaps = false): void {
     setFlagsFromString(option === growth && hasSmallHeaps ? smallGrowth : option);
   }
 }
+
+/** Keeps the heap of a long import flat. V8 would otherwise come to allocate its short-lived rows in the old generation. */
+export function disablePretenuring(): void {
+  setFlagsFromString(noPretenuring);
+}
