@@ -4,7 +4,7 @@ import type { SchemaEntry } from './schema.ts';
 import { alteredPair, type TablePair, unalteredPair } from './table-pair.ts';
 import { foldedName } from './tokens.ts';
 
-/** What the pages say about the tables of a commit. */
+/** The information about a commit's tables that is read from its pages. */
 export interface Evidence {
   /** The roots of the old version that the commit has written. A new table that gets the root of a dropped one always writes it. */
   readonly writtenRoots: ReadonlySet<number>;

@@ -26,7 +26,7 @@ interface PieceSource {
 }
 
 /**
- * What a server knows of feeds. `none`: nothing, as C servers and releases before 0.2.0. `older`: only format 1. `ready`: also format 2.
+ * The feed formats that a server supports. `none`: C servers and releases before 0.2.0. `older`: only format 1. `ready`: also format 2.
  * `upgraded`: it writes format 2.
  */
 export type Support = 'none' | 'older' | 'ready' | 'upgraded';

@@ -68,7 +68,7 @@ function builtInDecoder(encoding: string): ChunkDecoder {
   };
 }
 
-/** None of these encodings can represent U+FFFD, so that character always stands for invalid bytes. */
+/** None of these encodings can represent U+FFFD, so that character always indicates invalid bytes. */
 function tableDecoder(encoding: string, table: string): ChunkDecoder {
   const decoder = iconv.getDecoder(table as Parameters<typeof iconv.getDecoder>[0]);
   return {

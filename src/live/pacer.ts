@@ -21,7 +21,7 @@ const nodeLoop: EventLoop = { times: () => performance.eventLoopUtilization(), p
  * and all rest together in between, for at least a third of the time.
  *
  * Yielding for one turn of the event loop would not be enough. Node.js accepts one connection per
- * turn, so a backlog of connections needs many short turns. A rest therefore goes on until the
+ * turn, so a backlog of connections needs many short turns. A rest therefore continues until the
  * loop has run out of other work, up to a bound that keeps live queries from starving.
  */
 export class Pacer {

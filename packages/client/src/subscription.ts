@@ -36,7 +36,7 @@ const CONNECT_MS = 2000;
 const PAUSE_MS = 100;
 const LINE_FEED = 0x0a;
 
-/** Another server may serve the subscription, or a new connection, which has the renewed certificate. */
+/** The subscription can be retried on another server, or on a new connection with the renewed certificate. */
 const passingCodes = [
   'CERTIFICATE_ENDED',
   'NO_LEADER',

@@ -2,7 +2,7 @@ import { ask, type ClusterOverview, type Status } from './api.ts';
 
 /** The server asks all others for each answer. */
 const EVERY_MS = 3000;
-/** A member that hangs delays the overview for seconds. The page then goes on with the previous one. */
+/** A member that hangs delays the overview for seconds. The page then keeps showing the previous one. */
 const WAIT_MS = 300;
 
 let last: { readonly at: number; readonly overview: ClusterOverview } | undefined;
