@@ -1,16 +1,19 @@
 /**
- * Measures durable writes to the log with each back end of the storage:
+ * Measures durable log writes with each storage backend:
  *
  *   node --import=tsx bench/append.ts [ROUNDS] [MS] [DIRECTORY] [WRITERS,...] [POOL,...]
  *
- * A writer appends an entry of 4 KiB, waits until it is durable, and appends the next. The store writes the entries of
- * waiting writers together. Each round measures all back ends, in a changing order.
+ * Each writer appends a 4 KiB entry, waits until it is durable, and repeats. The store batches the
+ * entries of concurrent writers. Each round measures all backends, in rotating order.
  *
- * It prints medians over the rounds: the time of a write, writes a second, and the processor time of a write, for the writing
- * thread and for the whole process. The ratio behind each figure compares it with the last back end, round by round.
+ * The output shows medians over the rounds: write latency, writes per second, and CPU time per
+ * write for the writing thread and for the whole process. The ratio after each figure compares it
+ * with the last backend in the same round.
  *
- * POOL says what libuv's thread pool does meanwhile. `idle`: nothing. `crypto`: four long calculations, which also keep the
- * processors busy. `fs`: four jobs that only wait, 20 ms each.
+ * POOL selects a background load for libuv's thread pool:
+ * - `idle`: none.
+ * - `crypto`: four long computations, which also keep the CPUs busy.
+ * - `fs`: four jobs that each block for 20 ms.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { pbkdf2 } from 'node:crypto';
@@ -39,7 +42,7 @@ interface Outcome {
   readonly processUs: number;
 }
 
-/** A store with its own directory. */
+/** Appends entries to a store in a temporary directory. */
 class Appender {
   readonly #directory = mkdtempSync(join(place, 'dqlited-bench-'));
   readonly #store: DiskRaftStore;
@@ -64,12 +67,15 @@ class Appender {
   append(): Promise<void> {
     const index = ++this.#count;
     const entry = { index, term: 1, type: 'command', data } as unknown as Entry;
-    // biome-ignore lint/suspicious/noThenProperty: the store has a field with this name, and the object is never awaited
+    // biome-ignore lint/suspicious/noThenProperty: the store defines this field, and the object is never awaited
     const nothing = { vote: undefined, snapshot: undefined, truncateFrom: undefined, then: [] };
     return this.#store.persist({ ...nothing, write: index, append: [entry] });
   }
 
-  /** Waits until the store has made its two spare segments, so that it does not make them during a measurement. */
+  /**
+   * Waits until the store has three `open-` files: the log segment in use and two preallocated
+   * spares. Otherwise, creating the spares could disturb a measurement.
+   */
   async settled(): Promise<void> {
     for (;;) {
       const names = readdirSync(this.#directory);
@@ -85,7 +91,7 @@ class Appender {
   }
 }
 
-/** The processor time of this thread, in nanoseconds. */
+/** Returns this thread's CPU time, in nanoseconds. */
 function threadNs(): number {
   return Number(readFileSync('/proc/thread-self/schedstat', 'utf8').split(' ')[0]);
 }
@@ -117,7 +123,10 @@ async function measure(appender: Appender, writers: number): Promise<Outcome> {
   };
 }
 
-/** Each function starts jobs for the four threads of the pool, and resolves with a function that ends them. */
+/**
+ * The background loads for libuv's thread pool. Each function occupies the pool's four threads, and
+ * resolves to a function that stops the load.
+ */
 const busyPools = {
   idle: async () => async () => {},
   crypto: async () => busy((done) => pbkdf2('a', 'b', 20_000, 64, 'sha512', done)),
@@ -138,7 +147,8 @@ const busyPools = {
     );
     const files = await Promise.all(opened);
     const readFrom = (file: number, done: () => void): void => read(file, byte, 0, 1, null, done);
-    // Wait for the first bytes: starting the feeder takes processor time that must not be measured.
+    // Wait for the first bytes, so that the CPU time of starting the process that writes them is
+    // not measured.
     await Promise.all(files.map((file) => new Promise<void>((done) => readFrom(file, done))));
     const ends = files.map((file) => busy((done) => readFrom(file, done), 1));
     return async () => {
@@ -149,7 +159,7 @@ const busyPools = {
   },
 } as const;
 
-/** Repeats a job in `count` loops. @returns a function that ends them */
+/** Runs a job repeatedly in `count` concurrent loops, and returns a function that stops them. */
 function busy(start: (done: () => void) => void, count = 4): () => Promise<void> {
   let ending = false;
   const job = async (): Promise<void> => {

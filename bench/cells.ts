@@ -1,8 +1,8 @@
-/** The operations that the load program can repeat (bench/load/workloads.go). */
+/** The workloads that the load generator supports (see bench/load/workloads.go). */
 export const workloads = ['read', 'range', 'mix', 'update', 'insert', 'transaction'] as const;
 export type Workload = (typeof workloads)[number];
 
-/** The names of the workloads in tables. */
+/** The workloads' display names. */
 export const titles: Readonly<Record<Workload, string>> = {
   read: 'point read',
   range: 'range of 1000 rows',
@@ -14,13 +14,16 @@ export const titles: Readonly<Record<Workload, string>> = {
 
 export const connectionCounts = [1, 16, 64, 256] as const;
 
-/** One workload with one number of connections. */
+/** A benchmark case: one workload at one connection count. */
 export interface Cell<Name extends string = Workload> {
   readonly workload: Name;
   readonly connections: number;
 }
 
-/** A goal: the lowest ratio to the throughput of the faster C version, and whether errors are allowed. */
+/**
+ * A performance target: the minimum throughput relative to the fastest C version, and whether
+ * errors are allowed.
+ */
 export interface Target {
   readonly ratio: number;
   readonly noErrors: boolean;
@@ -42,25 +45,31 @@ const targets: Readonly<Record<string, Target>> = {
   'mix@64': withoutErrors(1),
 };
 
-/** The goals for slow disks, by `syncDelayMs`. */
+/**
+ * The targets for runs that simulate a slow disk. The key is `syncDelayMs`, the milliseconds added
+ * to each disk sync.
+ */
 const slowDiskTargets: Readonly<Record<number, Readonly<Record<string, Target>>>> = {
   1: { 'insert@64': withoutErrors(25) },
 };
 
-/** The delays of disks and network during a run. */
+/** The disk and network delays injected during a run. */
 export interface Conditions {
   readonly syncDelayMs: number;
   readonly networkDelayMs: number;
 }
 
-/** The goal of a cell under these conditions; undefined when it has none. */
+/**
+ * Returns the performance target of a benchmark case under these conditions, or undefined if it has
+ * none.
+ */
 export function targetOf(cell: Cell, conditions: Conditions): Target | undefined {
   if (conditions.networkDelayMs > 0) return undefined;
   const table = conditions.syncDelayMs > 0 ? slowDiskTargets[conditions.syncDelayMs] : targets;
   return table?.[nameOf(cell)];
 }
 
-/** The short name of a cell: `insert@64` */
+/** Returns the short name of a benchmark case, such as `insert@64`. */
 export function nameOf(cell: Cell<string>): string {
   return `${cell.workload}@${cell.connections}`;
 }

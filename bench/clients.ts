@@ -1,6 +1,8 @@
 /**
- * The TypeScript client beside go-dqlite: each in one process, with the same operations on the same three servers, at 1, 16 and 64
- * connections. Usage: node --import=tsx bench/clients.ts [--rounds N] [--seconds N] [--cells insert@1,read@64]
+ * Compares the TypeScript client with go-dqlite. Each runs in one process and sends the same
+ * operations to the same three servers, at 1, 16 and 64 connections.
+ *
+ * Usage: node --import=tsx bench/clients.ts [--rounds N] [--seconds N] [--cells insert@1,read@64]
  */
 import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,10 +19,13 @@ import { ThreeServers } from './three-servers.ts';
 const cells: readonly Cell[] = (['read', 'insert'] as const).flatMap((workload) =>
   [1, 16, 64].map((connections) => ({ workload, connections })),
 );
-/** Servers get faster during their first seconds. */
+/**
+ * The warm-up lasts this many rounds. It is needed because a server is slower during its first
+ * seconds.
+ */
 const WARM_UP = 2;
 
-/** The client is measured as its package has it: in one file, compiled by esbuild. */
+/** Bundles the client with esbuild, so that it is measured in the same form as it is published. */
 async function buildNodeLoad(): Promise<string> {
   const outfile = join(import.meta.dirname, 'bin/load-node.mjs');
   await build({
@@ -69,7 +74,7 @@ try {
     const pairs: { go: LoadReport; node: LoadReport }[] = [];
     for (const program of [undefined, nodeLoad]) await measure(cell, program, WARM_UP * ms);
     for (let round = 0; round < rounds; round++) {
-      // What drifts on the machine hits both alike.
+      // Alternate between the clients, so that drift in the machine's speed affects both equally.
       const go = await measure(cell, undefined);
       pairs.push({ go, node: await measure(cell, nodeLoad) });
     }

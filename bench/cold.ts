@@ -1,7 +1,9 @@
 /**
- * How fast a server is in its first second, beside a later one: after a start, after a pause without clients, and after it has
- * become the leader.
- * Usage: node --import=tsx bench/cold.ts [--rounds N] [--seconds N] [--workloads LIST] [--connections N] [--checkout DIR]
+ * Compares a server's throughput in its first second with that in a later second: after startup,
+ * after an idle period, and after it becomes the leader.
+ *
+ * Usage: node --import=tsx bench/cold.ts [--rounds N] [--seconds N] [--workloads LIST]
+ * [--connections N] [--checkout DIR]
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -29,10 +31,12 @@ const seconds = Number(values.seconds);
 const connections = Number(values.connections);
 const kind = ourKind({ checkout: values.checkout && resolve(values.checkout) });
 
-/** An idle server collects its garbage within this time. */
+/**
+ * The length of the idle period. It is long enough for the idle server to run garbage collection.
+ */
 const PAUSE_MS = 20_000;
 
-/** Operations in the first and in the last second of one load. */
+/** The number of operations completed in the first second of a run, and in its last second. */
 interface Ends {
   readonly first: number;
   readonly last: number;

@@ -9,34 +9,37 @@ import type { Kind } from './kinds.ts';
 import type { Surroundings } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
-/** Three servers that run. */
+/** A running three-server cluster. */
 export interface RunningCluster {
   readonly addresses: readonly string[];
-  /** See `Kind`. */
+  /** A directory with `tls.crt`, `tls.key` and `ca.crt`. It is set if the cluster uses TLS. */
   readonly certificates?: string | undefined;
-  /** What starts each server, also again on its data. */
+  /** The command that starts each server, or restarts it on its existing data. */
   readonly commands: readonly ServerCommand[];
   readonly servers: ServerProcess[];
   leader(): Promise<string>;
   stop(): Promise<void>;
 }
 
-/** A kind of cluster that the overview measures. */
+/** A database system that the overview benchmark (bench/overview) measures. */
 export interface Contestant {
   readonly name: string;
-  /** The load program; undefined: the one for dqlite's protocol. */
+  /**
+   * The path of the program that generates load for this system. Defaults to the load generator
+   * that speaks the dqlite protocol.
+   */
   readonly load?: string;
   start(surroundings: Surroundings): Promise<RunningCluster>;
-  /** Makes a database of an SQLite file. Undefined: it has no way for this. */
+  /** Imports an SQLite file as a database. Undefined if the system cannot do this. */
   readonly importFile?: (cluster: RunningCluster, file: string) => Promise<unknown>;
 }
 
-/** Servers that speak dqlite's protocol. */
+/** Describes a system under test whose servers speak the dqlite protocol. */
 export function dqliteServers(name: string, kind: Kind): Contestant {
   return { name, start: (surroundings) => ThreeServers.start(kind, surroundings) };
 }
 
-/** A server of a cluster that has an address for clients, and one for the other servers. */
+/** A cluster member with separate addresses for clients and peers. */
 export interface Member {
   readonly id: number;
   readonly directory: string;
@@ -44,7 +47,7 @@ export interface Member {
   readonly peerAddress: string;
 }
 
-/** Three servers that do not run yet. */
+/** Allocates directories and ports for three servers, without starting them. */
 export function threeMembers(surroundings: Surroundings): Promise<Member[]> {
   return Promise.all(
     [1, 2, 3].map(async (id) => ({
@@ -56,7 +59,10 @@ export function threeMembers(surroundings: Surroundings): Promise<Member[]> {
   );
 }
 
-/** Starts servers that wait for each other before they serve. @param load the load program, which finds their leader */
+/**
+ * Starts servers concurrently, because they wait for each other before serving.
+ * @param load the load generator, which is used to find the leader
+ */
 export async function startTogether(
   commands: readonly ServerCommand[],
   load: string,

@@ -4,8 +4,8 @@ import type { Conditions } from './cells.ts';
 import { atExit, compile, run, startHelper } from './native.ts';
 
 /**
- * A network namespace for each server. The program native/slow-wire.c delays every packet between two servers. Clients reach
- * the servers over a bridge, without a delay.
+ * Puts each server in its own network namespace, with native/slow-wire.c delaying every packet
+ * between servers. Clients reach the servers over a bridge with no delay.
  */
 export class DelayedNetwork {
   readonly #delayUs: number;
@@ -72,7 +72,7 @@ export class DelayedNetwork {
   }
 }
 
-/** Runs a command and ignores its failure: the device to remove may not exist. */
+/** Runs a command and ignores any failure, because the device to remove may not exist. */
 function quietly(command: string, ...args: readonly string[]): void {
   try {
     run(command, ...args);

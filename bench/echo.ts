@@ -3,16 +3,17 @@ import { connect } from 'node:net';
 import { freePort } from '../test/support/ports.ts';
 import { atExit, compile, startHelper } from './native.ts';
 
-/** A program that sends back what it gets: native/echo.c. */
+/** A connection to an echo server (native/echo.c). */
 export interface Echo {
-  /** Resolves when the answer has arrived. */
+  /** Sends a request, and resolves when the response arrives. */
   ask(): Promise<void>;
   close(): void;
 }
 
 /**
- * Starts the program with the usual priority. Call it before this process changes its own.
- * @param file before each answer the program writes 4 KiB durably to this new file
+ * Starts the echo server. Call this before changing this process's priority, which the server would
+ * inherit.
+ * @param file a new file to which the server durably writes 4 KiB before each response
  */
 export async function startEcho(file?: string): Promise<Echo> {
   const port = await freePort();

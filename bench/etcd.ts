@@ -8,7 +8,10 @@ const MODULES = '-modfile=etcd.mod';
 const server = join(import.meta.dirname, 'bin/etcd');
 const load = join(import.meta.dirname, 'bin/load-etcd');
 
-/** Servers of etcd, in the version that bench/load/etcd.mod names. Builds them: the first time takes minutes. */
+/**
+ * Builds the etcd version that bench/load/etcd.mod pins, and returns it as a system under test. The
+ * first build takes minutes.
+ */
 export function etcd(): Contestant {
   buildGo(server, [MODULES, 'go.etcd.io/etcd/server/v3']);
   buildGo(load, [MODULES, '-tags', 'etcd', '.']);
@@ -38,6 +41,7 @@ function commandOf({ directory, id, peerAddress, port }: Member, cluster: string
     ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
     ...['--log-outputs', 'stdout'],
   ];
-  // Its first line of log: the load program waits for a leader.
+  // Treat the server as ready once it prints `{`, the start of its first JSON log line. The cluster
+  // need not have a leader yet, because the load generator waits for one.
   return { command: server, args, port, ready: '{' };
 }

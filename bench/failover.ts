@@ -1,5 +1,7 @@
 /**
- * Measures how long writes stop when the leader of three servers is killed or stopped, beside etcd.
+ * Measures how long writes stall when the leader of a three-server cluster is killed or paused, and
+ * compares this with etcd.
+ *
  * Usage: node --import=tsx bench/failover.ts [--rounds N] [--ours-only]
  */
 import { tmpdir } from 'node:os';
@@ -13,16 +15,21 @@ import { untilWrite } from './first-write.ts';
 import { ourKind } from './kinds.ts';
 import { surroundingsFor } from './surroundings.ts';
 
-/** The time for a server to come back and catch up. A random part keeps faults out of step with heartbeats. */
+/**
+ * The time allowed for a server to restart and catch up. A random delay is added to it, so that
+ * each fault hits at a different point in the heartbeat interval.
+ */
 const SETTLE_MS = 2000;
 const RETRY_MS = 10;
 
-/** Causes the fault, and resolves to the milliseconds until a write succeeds. */
+/** Injects the fault, and resolves to the milliseconds until a write succeeds. */
 type Writer = (cluster: RunningCluster, leader: string, fault: () => void) => Promise<number>;
 
 const signals = { killed: 'SIGKILL', stopped: 'SIGSTOP' } as const;
 
-/** Writes once to warm up the connection, causes the fault, and retries a write until it succeeds. */
+/**
+ * Writes once to warm up the connection, injects the fault, and retries a write until it succeeds.
+ */
 async function timeWrites(write: () => Promise<unknown>, fault: () => void): Promise<number> {
   await write();
   const begin = performance.now();
@@ -39,7 +46,10 @@ async function timeWrites(write: () => Promise<unknown>, fault: () => void): Pro
 
 const insert = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (1)';
 
-/** Our client is connected to the leader, and has to notice the fault by itself. */
+/**
+ * Writes with the TypeScript client. The client is connected to the leader when the fault occurs,
+ * so it must detect the fault itself.
+ */
 const ourClient: Writer = async ({ addresses }, _leader, fault) => {
   const database = await connect({ servers: [...addresses], database: 'app' });
   try {
@@ -49,7 +59,7 @@ const ourClient: Writer = async ({ addresses }, _leader, fault) => {
   }
 };
 
-/** A follower forwards the requests to the leader. */
+/** Writes over HTTP to a follower, which forwards the requests to the leader. */
 const httpAtFollower: Writer = ({ addresses }, leader, fault) => {
   const follower = addresses.find((address) => address !== leader);
   return timeWrites(async () => {
@@ -59,7 +69,10 @@ const httpAtFollower: Writer = ({ addresses }, leader, fault) => {
   }, fault);
 };
 
-/** The Go client of `load` asks only the survivors, so it never waits for the old leader. */
+/**
+ * Returns a writer that runs the Go load generator at the path `load`. It is given only the
+ * surviving servers' addresses, so it never waits for the failed leader.
+ */
 function goClient(load: string): Writer {
   return ({ addresses }, leader, fault) => {
     const survivors = addresses.filter((address) => address !== leader);

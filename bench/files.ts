@@ -1,5 +1,7 @@
 /**
- * How fast whole databases move: import, dump, SQL scripts and restores of dqlited, beside `cp` and the `sqlite3` program.
+ * Measures the throughput of imports, dumps, SQL scripts and restores, and compares it with `cp`
+ * and `sqlite3`.
+ *
  * Usage: node --import=tsx bench/files.ts [MEGABYTES or an SQLite FILE] [DIRECTORY]
  */
 import { execFileSync } from 'node:child_process';
@@ -11,13 +13,13 @@ import { program, startDaemon } from '../test/support/daemon.ts';
 import { table } from './table.ts';
 
 const what = process.argv[2] ?? '256';
-/** Scripts take minutes for each gigabyte. */
+/** Larger databases skip the SQL script benchmarks, which take minutes per gigabyte. */
 const largestScriptBytes = 300e6;
 const folder = mkdtempSync(join(process.argv[3] ?? tmpdir(), 'dqlited-files-'));
 const path = (name: string): string => join(folder, name);
 process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
 
-/** Runs a command of the shell. @returns the seconds that it takes */
+/** Runs a shell command, and returns its duration in seconds. */
 function secondsOf(command: string): number {
   const startedAt = performance.now();
   execFileSync('bash', ['-c', `set -o pipefail; ${command}`], {
@@ -42,7 +44,7 @@ function measure(subject: string, command: string, bytes: number): number {
   return seconds;
 }
 
-/** Rows of a hundred bytes and of some kilobytes, and an index. */
+/** Creates an indexed table with a mix of small rows and rows of several kilobytes. */
 const fill = `PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF;
 CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT, body TEXT);
 INSERT INTO t(name, body) WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${Number(what) * 780})
@@ -74,7 +76,7 @@ try {
   await daemon.kill();
 }
 
-/** The archive has everything that was written before this time. */
+/** Returns the archive's recovery point: every write before this time has been archived. */
 function completeMs(): number {
   const [cluster] = readdirSync(path('archive'));
   const writer = path(join('archive', cluster ?? '', 'writer'));

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { environmentFor, type Target } from './load.ts';
 
-/** The milliseconds from the start of an event to the first write that a client can make after it. */
+/** Returns the milliseconds from the start of `event` until a client's first successful write. */
 export async function untilWrite(
   load: string,
   target: Target,
@@ -16,7 +16,7 @@ export async function untilWrite(
   await once(client.stdout, 'data');
   const begin = performance.now();
   const happened = event();
-  // Without servers the client would try for ever.
+  // Kill the client if the servers fail to start, since it would otherwise retry forever.
   happened.catch(() => client.kill());
   client.stdin.end('\n');
   await exited;

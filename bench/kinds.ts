@@ -12,7 +12,7 @@ export interface Place {
   readonly host: string;
   readonly port: number;
   readonly directory: string;
-  /** The address of the server that starts the cluster; undefined for this server itself. */
+  /** The address of the server that bootstraps the cluster, or undefined if this is that server. */
   readonly first: string | undefined;
 }
 
@@ -20,26 +20,35 @@ export interface Place {
 export interface Kind {
   readonly name: string;
   readonly isOurs: boolean;
-  /** The servers and their clients speak TLS with the files in this directory: `tls.crt`, `tls.key` and `ca.crt`. */
+  /**
+   * A directory with `tls.crt`, `tls.key` and `ca.crt`. If set, the servers and their clients use
+   * TLS.
+   */
   readonly certificates?: string | undefined;
   readonly commandOf: (place: Place) => ServerCommand;
 }
 
 export interface OurOptions {
-  /** The servers write processor profiles to this folder. */
+  /** The directory to which the servers write CPU profiles. */
   readonly profile?: string | undefined;
-  /** Run the program of another checkout. */
+  /**
+   * The path of another checkout of this repository. If set, its dqlited is run instead of this
+   * checkout's.
+   */
   readonly checkout?: string | undefined;
-  /** See `Kind`. */
+  /** A directory with `tls.crt`, `tls.key` and `ca.crt`. If set, the servers use TLS. */
   readonly certificates?: string | undefined;
-  /** The cluster keeps an archive in this directory. */
+  /** The directory to which the cluster writes its continuous backup (`--backup-to`). */
   readonly archive?: string | undefined;
 }
 
-/** Developers' machines may name certificates for npm here. Node.js would read them at each start, for 45 ms. */
+/**
+ * Clear NODE_EXTRA_CA_CERTS, which developers may have set for npm. Otherwise Node.js would spend
+ * 45 ms reading the certificates on every start.
+ */
 export const environment = { NODE_EXTRA_CA_CERTS: '' };
 
-/** dqlited. */
+/** Returns the `Kind` for dqlited servers. */
 export function ourKind({ archive, profile, checkout, certificates }: OurOptions): Kind {
   return {
     name: 'dqlited',
@@ -47,7 +56,7 @@ export function ourKind({ archive, profile, checkout, certificates }: OurOptions
     certificates,
     commandOf({ first, ...place }) {
       const flags = first === undefined ? [] : ['--join', first];
-      // With a delayed network, servers have addresses that are not of this machine.
+      // The servers have non-loopback addresses when the benchmark simulates network delay.
       const isRemote = !place.host.startsWith('127.');
       if (isRemote && first === undefined) flags.push('--cluster', `${place.host}:${place.port}`);
       if (archive !== undefined) flags.push('--backup-to', archive);
@@ -63,7 +72,7 @@ export function ourKind({ archive, profile, checkout, certificates }: OurOptions
   };
 }
 
-/** The flags of servers and commands for the files in a directory: see `Kind`. */
+/** Returns the TLS flags for a directory of certificates (see `Kind`). */
 export function tlsFlags(certificates: string): string[] {
   const files = { cert: 'tls.crt', key: 'tls.key', ca: 'ca.crt' };
   return Object.entries(files).flatMap(([name, file]) => [
@@ -72,7 +81,11 @@ export function tlsFlags(certificates: string): string[] {
   ]);
 }
 
-/** C servers. @param folder holds the C library to use, instead of the one of the system */
+/**
+ * Returns the `Kind` for C dqlite servers.
+ * @param folder a directory that contains a build of the C dqlite library to use instead of the
+ * system's
+ */
 export function cKind(folder?: string): Kind {
   const missing = cNodeMissing();
   if (missing !== undefined) throw new Error(missing);

@@ -1,8 +1,10 @@
 /**
- * Compares a server whose data is larger than its memory with one that has everything in memory: small requests alone, and beside others
- * that read cold rows, scan the whole table or write.
- * Usage: node --import=tsx bench/larger-than-memory.ts [--megabytes N] [--memory BYTES] [--seconds N] [--rounds N] [--parts LIST]
- *   [--directory DIR] [--small-only]
+ * Compares a server whose data exceeds its memory with one that holds everything in memory.
+ * Measures small requests alone, and while other clients read cold rows, scan the whole table or
+ * write.
+ *
+ * Usage: node --import=tsx bench/larger-than-memory.ts [--megabytes N] [--memory BYTES] [--seconds
+ * N] [--rounds N] [--parts LIST] [--directory DIR] [--small-only]
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -31,22 +33,30 @@ const { values } = parseArgs({
 
 const forMs = Number(values.seconds) * 1000;
 const rowCount = Number(values.megabytes) * 1000;
-/** Rows that are read again and again. Each is in another page, all over the table. */
+/**
+ * The number of frequently read rows. They are spread across the table, each on a different page.
+ */
 const hotRows = 4000;
-/** Rows of one transaction while the table is filled: 50 MB. */
+/**
+ * The number of rows that each transaction inserts while filling the table. At about 1 KB per row,
+ * that is 50 MB.
+ */
 const rowsTogether = 50_000;
 const warmUpMs = 8000;
-/** Usually the small requests come from other machines, and do not wait for a processor. Only root may have such a priority. */
+/**
+ * The client runs at a raised priority, which requires root. In production, small requests come
+ * from other machines, so the client should not have to wait for a CPU.
+ */
 const clientPriority = -10;
 
-/** Milliseconds of each request. */
+/** Request latencies, in milliseconds. */
 type Times = Readonly<Record<'read' | 'insert', number[]>>;
 
 interface Contestant {
   readonly name: string;
   readonly server: ServerProcess;
   readonly database: Database;
-  /** By part, one for each round. */
+  /** The results of each round, keyed by the name of the benchmark part. */
   readonly results: Map<string, Times[]>;
 }
 
@@ -83,7 +93,7 @@ async function start(name: string, memory: string): Promise<Contestant> {
   const isFilled = existsSync(info);
   mkdirSync(directory, { recursive: true });
   const flags = ['--memory', memory, '--log-level', 'warn', '--statement-timeout', '0'];
-  // A server keeps its address.
+  // A data directory records its server's address, so reuse the port of the run that filled it.
   const port = isFilled && Number(/:(\d+)$/m.exec(readFileSync(info, 'utf8'))?.[1]);
   const server = await startDaemon({ directory, flags, ...(port && { port }) });
   const database = await connect({
@@ -93,7 +103,7 @@ async function start(name: string, memory: string): Promise<Contestant> {
     timeoutMs: Number.POSITIVE_INFINITY,
   });
   if (!isFilled) await fill(database);
-  // A server becomes faster during its first seconds.
+  // Warm up, because a server speeds up during its first seconds.
   await repeat([], warmUpMs, () => readHot(database));
   return { name, server, database, results: new Map() };
 }
@@ -114,7 +124,7 @@ async function measure({ database, server }: Contestant, part: string): Promise<
   const other =
     part === 'nothing' ? undefined : startOther(server, part as keyof typeof otherLoads);
   const times: Times = { read: [], insert: [] };
-  // First the hot rows come into memory.
+  // Warm the cache with the hot rows before measuring.
   const warmUp = repeat([], forMs / 5, () => readHot(database));
   await warmUp;
   await Promise.all([
@@ -132,7 +142,10 @@ async function readHot(database: Database): Promise<void> {
   await database.query('SELECT filler FROM data WHERE id = ?', [id]).all();
 }
 
-/** The other load has a process of its own, so that the small requests do not wait for it in the client. */
+/**
+ * Runs the background load in its own process, so that generating it does not delay the small
+ * requests whose latency this process measures.
+ */
 function startOther({ port }: ServerProcess, load: OtherLoad): ChildProcess {
   const file = join(import.meta.dirname, 'other-load.ts');
   return spawn(process.execPath, ['--import=tsx', file, load, String(port), String(rowCount)], {
@@ -150,7 +163,7 @@ async function repeat(list: number[], ms: number, run: () => Promise<void>): Pro
   }
 }
 
-/** Reads a second, and the p99 and the longest time of reads and inserts. */
+/** Returns the reads per second, and the p99 and maximum latency of reads and inserts. */
 function summary(rounds: readonly Times[]): string[] {
   const reads = rounds.flatMap(({ read }) => read).sort((a, b) => a - b);
   const inserts = rounds.flatMap(({ insert }) => insert).sort((a, b) => a - b);

@@ -4,42 +4,48 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Cell } from './cells.ts';
 
-/** The report of the load program for one cell (bench/load/measure.go). */
+/** The load generator's report for one benchmark case (see bench/load/measure.go). */
 export interface LoadReport {
   readonly seconds: number;
-  /** Successful operations. */
+  /** The number of successful operations. */
   readonly operations: number;
-  /** Successful operations that wrote. */
+  /** The number of successful write operations. */
   readonly writes: number;
-  /** Attempts that lost against another transaction, and ran again. */
+  /** The number of attempts that conflicted with another transaction and were retried. */
   readonly conflicts: number;
   /** The latency of successful operations. */
   readonly p50Us: number;
   readonly p99Us: number;
   readonly maxUs: number;
-  /** The time from one success of a connection to its next, with the failed attempts in between. */
+  /** The time between consecutive successes on a connection, including any failed attempts. */
   readonly p99WaitUs: number;
   readonly longestWaitUs: number;
-  /** The operations of the slowest connection, and of the fastest. */
+  /** The operation counts of the slowest and the fastest connection. */
   readonly fewest: number;
   readonly most: number;
-  /** Successful operations in each second. */
+  /** The number of successful operations in each second of the run. */
   readonly inSecond: readonly number[];
-  /** How often each error came, by its text. */
+  /** Error counts, keyed by message. */
   readonly errors: Readonly<Record<string, number>>;
-  /** The processor time of the load program. */
+  /** The load generator's CPU time. */
   readonly clientCpuUs: number;
 }
 
-/** The load program for servers that speak dqlite's protocol. */
+/** The load generator for servers that speak the dqlite protocol. */
 export const dqliteLoad = join(import.meta.dirname, 'bin/load');
 
-/** Builds the load program. @throws Error when Go or its modules are missing */
+/**
+ * Builds the load generator.
+ * @throws Error if Go or its modules are missing
+ */
 export function buildLoad(): void {
   buildGo(dqliteLoad, ['-tags', 'nosqlite3', '.']);
 }
 
-/** Builds a program from the modules of bench/load. @param withC it has parts in C */
+/**
+ * Builds a Go program with the modules in bench/load.
+ * @param withC whether to enable cgo
+ */
 export function buildGo(program: string, args: readonly string[], withC = false): void {
   mkdirSync(join(program, '..'), { recursive: true });
   const all = ['build', '-o', program, ...args];
@@ -55,21 +61,28 @@ export function buildGo(program: string, args: readonly string[], withC = false)
   }
 }
 
-/** The servers that get the load. */
+/** The servers to run the load against. */
 export interface Target {
   readonly addresses: readonly string[];
-  /** A directory with `tls.crt`, `tls.key` and `ca.crt`. Undefined: in plain text. */
+  /** A directory with `tls.crt`, `tls.key` and `ca.crt`. If undefined, TLS is not used. */
   readonly certificates?: string | undefined;
-  /** Begins the transactions of bench/load/applications.go. Undefined: the usual statement of the server. */
+  /**
+   * The SQL statement with which the load generator begins the transactions of the workloads in
+   * bench/load/applications.go. If undefined, the load generator uses its default for the kind of
+   * server.
+   */
   readonly begin?: string | undefined;
 }
 
-/** Makes the tables. */
+/** Creates the benchmark's tables. */
 export async function prepareTables(target: Target, program = dqliteLoad): Promise<void> {
   await run(program, ['prepare', target.addresses.join(',')], target, () => {});
 }
 
-/** Runs the load of one cell. @param onBegin called when all connections are open, before the first operation */
+/**
+ * Runs the workload of one benchmark case.
+ * @param onBegin called once all connections are open, before the first operation
+ */
 export async function runLoad(
   target: Target,
   cell: Cell<string>,
@@ -89,13 +102,13 @@ export async function runLoad(
   return JSON.parse(lines.at(-1) ?? '') as LoadReport;
 }
 
-/** The variables of a load program. */
+/** Returns the environment for a load generator. */
 export function environmentFor({ begin = '', certificates = '' }: Target): NodeJS.ProcessEnv {
   // biome-ignore lint/style/noProcessEnv: the program inherits the environment
   return { ...process.env, LOAD_BEGIN: begin, LOAD_CERTIFICATES: certificates };
 }
 
-/** Returns the lines that the program printed; `onFirst` is called at the first one. */
+/** Runs a program and returns its output lines. Calls `onFirst` when the first line arrives. */
 async function run(
   program: string,
   args: readonly string[],

@@ -1,8 +1,12 @@
 /**
- * Measures the peak resident memory (VmHWM) of three servers with --memory-limit, through an import,
- * an UPDATE of every row and a catch-up by snapshot. Exits with 1 if a server reaches the limit.
+ * Measures the peak resident memory (VmHWM) of three servers with --memory-limit during an import,
+ * an UPDATE of every row and a catch-up by snapshot. Exits with status 1 if a server reaches the
+ * limit.
+ *
  * Usage: node --import=tsx bench/memory-limit.ts DIR [--megabytes N] [--limit SIZE]
- * DIR must be empty. It takes up to twenty times the size of the database, and is removed at the end.
+ *
+ * DIR must be empty. It grows to as much as twenty times the database's size, and is removed at the
+ * end.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';

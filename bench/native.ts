@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 
-/** Compiles `bench/native/NAME.c`. @returns the path of the program */
+/** Compiles `bench/native/NAME.c`, and returns the path of the executable. */
 export function compile(name: string): string {
   const output = join(import.meta.dirname, 'bin', name);
   mkdirSync(join(output, '..'), { recursive: true });
@@ -12,7 +12,10 @@ export function compile(name: string): string {
   return output;
 }
 
-/** Runs a command. @throws Error with the error output of the command */
+/**
+ * Runs a command.
+ * @throws Error with the command's stderr, if it fails
+ */
 export function run(command: string, ...args: readonly string[]): void {
   try {
     execFileSync(command, args, { stdio: ['ignore', 'ignore', 'pipe'] });
@@ -23,7 +26,7 @@ export function run(command: string, ...args: readonly string[]): void {
   }
 }
 
-/** Starts a program. Resolves when the program has printed "ready". */
+/** Starts a program, and resolves once it prints "ready". */
 export async function startHelper(command: string, args: readonly string[]): Promise<ChildProcess> {
   const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
@@ -32,7 +35,10 @@ export async function startHelper(command: string, args: readonly string[]): Pro
   return child;
 }
 
-/** Calls `cleanUp` when this process ends, unless it is killed with SIGKILL. @returns a function that undoes this */
+/**
+ * Calls `cleanUp` when this process exits, unless it is killed with SIGKILL. Returns a function
+ * that unregisters it.
+ */
 export function atExit(cleanUp: () => void): () => void {
   const onSignal = (): void => process.exit(1);
   process.once('exit', cleanUp);

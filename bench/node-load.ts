@@ -1,14 +1,21 @@
 /**
- * The load of bench/load (Go) with the TypeScript client: `run ADDRESS[,ADDRESS...] read|insert CONNECTIONS MILLISECONDS`. Prints
- * "ready", then its report as one line of JSON.
+ * A port of the Go load generator (bench/load) to the TypeScript client. Prints "ready", and then
+ * its report as one line of JSON.
+ *
+ * Arguments: run ADDRESS[,ADDRESS...] read|insert CONNECTIONS MILLISECONDS
  */
 import { connect, type Database } from '../packages/client/src/index.ts';
 import type { LoadReport } from './load.ts';
 
-/** As in bench/load/workloads.go. */
+/**
+ * The number of rows in the `data` table. It must match the row count in bench/load/workloads.go.
+ */
 const DATA_ROWS = 10_000;
 const text = '0123456789'.repeat(10);
-/** Applications run for days, but JavaScript is slow in its first second. */
+/**
+ * The first second is not measured. JavaScript is slow until the JIT has warmed up, but that does
+ * not matter to applications that run for days.
+ */
 const WARM_UP_MS = 1000;
 
 const workloads: Readonly<Record<string, (database: Database) => () => Promise<void>>> = {
@@ -25,7 +32,7 @@ const workloads: Readonly<Record<string, (database: Database) => () => Promise<v
   },
 };
 
-/** Repeats the operation for some time. Returns the latencies in microseconds. */
+/** Repeats the operation for `ms`, and returns the latencies in microseconds. */
 async function repeat(operation: () => Promise<void>, ms: number): Promise<number[]> {
   const latencies: number[] = [];
   const end = performance.now() + ms;

@@ -1,9 +1,12 @@
-/** The load of other clients while bench/larger-than-memory.ts measures small requests. As a program it runs one of these loads until it is killed. */
+/**
+ * The background loads for bench/larger-than-memory.ts. When run as a program, this file runs one
+ * of them until it is killed.
+ */
 import { connect, type Database } from '../packages/client/src/index.ts';
 
-/** Each runs one operation. `rowCount`: the rows of the table `data`. */
+/** Each function runs one operation. `rowCount` is the number of rows in the `data` table. */
 export const otherLoads = {
-  /** Rows that are not in memory. */
+  /** Reads rows that are not in memory. */
   'cold reads': async (database, rowCount) => {
     const id = 1 + Math.floor(Math.random() * rowCount);
     await database.query('SELECT filler FROM data WHERE id = ?', [id]).all();
@@ -12,7 +15,10 @@ export const otherLoads = {
   'a scan': async (database) => {
     await database.query('SELECT sum(length(filler)) FROM data').all();
   },
-  /** A hundred pages all over the table, twenty times a second: 8 MB/s. */
+  /**
+   * Each call updates 100 rows spread across the table, and so changes 100 pages of 4 KB. At up to
+   * 20 calls per second, that is 8 MB/s.
+   */
   'updates of cold rows': async (database, rowCount) => {
     const first = 1 + Math.floor(Math.random() * (rowCount / 100));
     const ids = Array.from({ length: 100 }, (_, i) => first + i * Math.floor(rowCount / 100));

@@ -11,7 +11,10 @@ const BAR = 14;
 const BOTTOM = 34;
 const ENDLESS = 1e6;
 
-/** Draws the ratios as bars on a logarithmic scale, with their spread and their goal. @returns an SVG document */
+/**
+ * Returns an SVG bar chart, on a logarithmic scale, of dqlited's throughput relative to C dqlite's
+ * in each benchmark case. Each bar also shows the range over the rounds and the performance target.
+ */
 export function pictureOf(cells: readonly CellSummary[], subtitle: string): string {
   const drawn = cells.filter(({ ratio }) => ratio !== undefined && Number.isFinite(ratio.median));
   const values = drawn.flatMap(({ ratio, target }) => [

@@ -7,10 +7,13 @@ import { type Contestant, type Member, type RunningCluster, threeMembers } from 
 import { buildGo } from './load.ts';
 
 const load = join(import.meta.dirname, 'bin/load-postgres');
-/** Debian's packages have a folder here for each version. */
+/** Debian's packages install each PostgreSQL version in a subdirectory of this directory. */
 const VERSIONS = '/usr/lib/postgresql';
 
-/** A commit is on the disks of two servers of three, as with Raft. */
+/**
+ * PostgreSQL's settings. `ANY 1` makes a commit wait for one of the two standbys, so that, as with
+ * Raft, it is on disk on two of the three servers.
+ */
 const settings = [
   'synchronous_standby_names=ANY 1 (*)',
   'listen_addresses=127.0.0.1',
@@ -22,7 +25,11 @@ const settings = [
 const isRoot = process.getuid?.() === 0;
 const asOwner = isRoot ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups'] : [];
 
-/** A primary and two synchronous standbys of the newest PostgreSQL that is installed. @throws Error when there is none */
+/**
+ * Returns the newest installed PostgreSQL as a system under test, with a primary and two
+ * synchronous standbys.
+ * @throws Error if PostgreSQL is not installed
+ */
 export function postgres(): Contestant {
   const version = Math.max(...(existsSync(VERSIONS) ? readdirSync(VERSIONS) : []).map(Number));
   const programs = join(VERSIONS, String(version), 'bin');
@@ -78,7 +85,8 @@ async function startCluster(programs: string, members: readonly Member[]): Promi
 }
 
 function giveToPostgres(directory: string): void {
-  // The temporary folder of the benchmark is closed to other users.
+  // Let the `postgres` user reach its data directory. By default, other users cannot enter the
+  // benchmark's temporary directory.
   chmodSync(join(directory, '../..'), 0o711);
   execFileSync('chown', ['postgres:', directory]);
 }
@@ -86,7 +94,8 @@ function giveToPostgres(directory: string): void {
 function commandOf(programs: string, { directory, port }: Member): ServerCommand {
   const options = [...settings, `port=${port}`].flatMap((setting) => ['-c', setting]);
   const server = [...asOwner, join(programs, 'postgres'), '-D', directory, ...options];
-  // PostgreSQL prints nothing to stdout.
+  // The benchmark waits for a line on stdout to tell that a server has started. PostgreSQL prints
+  // nothing there, so a shell prints "started" before it runs the server.
   const args = ['-c', 'cd /; echo started; exec "$@"', 'sh', ...server];
   return { command: 'sh', args, port, ready: 'started' };
 }

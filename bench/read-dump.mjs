@@ -1,4 +1,7 @@
-/** Asks a server for a copy of a database, and forgets it. bench/isolation.ts starts it as a thread. */
+/**
+ * Requests a database dump from a server and discards it. bench/isolation.ts runs this as a worker
+ * thread.
+ */
 import { createConnection } from 'node:net';
 import { setPriority } from 'node:os';
 import { workerData } from 'node:worker_threads';

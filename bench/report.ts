@@ -1,48 +1,62 @@
 import { type Cell, type Conditions, nameOf, type Target, targetOf, titles } from './cells.ts';
 import type { Sample } from './measure.ts';
 
-/** The median, the lowest and the highest of several values. */
+/** The median, minimum and maximum of a set of values. */
 export interface Spread {
   readonly median: number;
   readonly min: number;
   readonly max: number;
 }
 
-/** The figures of one kind of server in one cell, over all rounds. bench/README.md explains them. */
+/**
+ * The results for one kind of server in one benchmark case, across all rounds. bench/README.md
+ * explains them.
+ */
 export interface KindSummary {
   readonly kind: string;
   readonly perSecond: Spread;
-  /** Successful operations a second that wrote. */
+  /** Successful writes per second. */
   readonly writesPerSecond: Spread;
   readonly p50Us: Spread;
   readonly p99Us: Spread;
   readonly maxUs: Spread;
   readonly p99WaitUs: Spread;
   readonly longestWaitUs: Spread;
-  /** Operations of the slowest connection, divided by those of the fastest. 1 is fair. */
+  /** The slowest connection's operation count divided by the fastest's. 1 is perfectly fair. */
   readonly fairness: Spread;
   readonly errorsPerSecond: Spread;
   readonly errors: readonly string[];
-  /** Processor time for each successful operation: of the leader, of one follower, of the load program. */
+  /**
+   * CPU time per successful operation on the leader, on one follower, and in the load generator.
+   */
   readonly leaderUs: Spread;
   readonly followerUs: Spread;
   readonly clientUs: Spread;
-  /** Memory above idle, of the server that needed most. */
+  /**
+   * The largest amount by which any server's resident memory grew beyond its size before the first
+   * workload.
+   */
   readonly memoryBytes: Spread;
-  /** Memory before the first load, of the server that needed most. */
+  /** The largest resident memory of any server before the first workload. */
   readonly idleBytes: Spread;
 }
 
-/** One cell: dqlited compared with the C versions. */
+/** The comparison of dqlited with the versions of C dqlite in one benchmark case. */
 export interface CellSummary extends Cell {
   readonly ours: KindSummary | undefined;
-  /** The C versions, the fastest first. */
+  /** The C versions, fastest first. */
   readonly others: readonly KindSummary[];
-  /** The throughput of dqlited, divided by that of the fastest C version in the same round. */
+  /** dqlited's throughput divided by that of the fastest C version in the same round. */
   readonly ratio: Spread | undefined;
-  /** The p99 latency of dqlited, divided by that of the same C version. Lower is better. */
+  /**
+   * dqlited's p99 latency divided by that of the C dqlite version with the highest throughput.
+   * Lower is better.
+   */
   readonly p99Ratio: Spread | undefined;
-  /** The same for the p99 wait. */
+  /**
+   * Like `p99Ratio`, but for the p99 time between consecutive successful operations on a
+   * connection, which includes failed attempts.
+   */
   readonly p99WaitRatio: Spread | undefined;
   readonly target: Target | undefined;
   readonly verdict: 'met' | 'missed' | undefined;
@@ -68,7 +82,7 @@ export function spreadOf(values: readonly number[]): Spread {
   return { median, min: at(0), max: at(sorted.length - 1) };
 }
 
-/** Successful operations a second. */
+/** Returns a sample's successful operations per second. */
 export function perSecond(sample: Sample): number {
   return sample.load.operations / sample.load.seconds;
 }
@@ -83,7 +97,7 @@ function cpuUs(sample: Sample, role: 'leader' | 'follower'): number {
   return sum / servers.length / sample.load.operations;
 }
 
-/** Summarizes the samples of one kind in one cell. */
+/** Summarizes the samples for one kind of server in one benchmark case. */
 function summarize(samples: readonly Sample[]): KindSummary {
   const of = (figure: (sample: Sample) => number): Spread => spreadOf(samples.map(figure));
   const most = (sample: Sample, figure: (server: Sample['servers'][number]) => number): number =>
@@ -108,7 +122,10 @@ function summarize(samples: readonly Sample[]): KindSummary {
   };
 }
 
-/** Summarizes all cells, in the order of the samples. @param ours the name of the kind that is compared with the others */
+/**
+ * Summarizes all benchmark cases, in the order of the samples.
+ * @param ours the name of the kind of server to compare with the others
+ */
 export function summarizeCells(
   samples: readonly Sample[],
   ours: string,
@@ -149,7 +166,7 @@ function summarizeCell(
   };
 }
 
-/** Divides the figures of two kinds, for each round that has both. */
+/** Computes the ratio between two kinds of server for each round in which both were measured. */
 function pairedRatio(
   own: readonly Sample[],
   other: readonly Sample[],
@@ -167,7 +184,7 @@ function verdictOf(own: KindSummary, ratio: Spread, target: Target): 'met' | 'mi
   return ratio.median >= target.ratio && isClean ? 'met' : 'missed';
 }
 
-/** The name of a cell in tables: `insert, 64` */
+/** Returns the display name of a benchmark case, such as `insert, 64`. */
 export function titleOf(cell: Cell): string {
   return `${titles[cell.workload]}, ${cell.connections}`;
 }

@@ -1,10 +1,11 @@
 /**
- * Measures the processor time of one request in a session, without sockets, disk and other servers:
+ * Measures the CPU time per request in a session, with no sockets, disk or other servers:
  *
  *   node --import=tsx bench/requests.ts [SECONDS] [WORKLOAD ...]
  *
- * Add --cpu-prof to get a profile. With --on-demand it measures one workload for SECONDS for each line of its input, and prints the
- * microseconds alone: so another program can let two versions take turns.
+ * Add --cpu-prof to get a profile. With --on-demand, each line on stdin triggers a measurement of
+ * one workload for SECONDS, and only the microseconds are printed. This lets another program
+ * alternate between two versions.
  */
 
 import { readFileSync } from 'node:fs';
@@ -43,7 +44,7 @@ const gateway = new Gateway({
   machine,
   consensus,
   clock: nodeClock,
-  // The daemon's default.
+  // `slowStatementMs` is set to the daemon's default of 1000 ms.
   limits: { ...defaultSessionLimits, slowStatementMs: 1000, budgetMs: 60_000 },
   engine: loadEngine('sqlite-wasm')(),
   replaceEngine: () => Promise.reject(new Error('SQLite failed')),
@@ -59,7 +60,9 @@ const gateway = new Gateway({
   },
   onSlowStatement: () => {},
   onClientMemoryFull: () => {},
-  // Long statements would move. This benchmark has none, but each statement pays for the decision.
+  // A stub for the threads to which the server moves long statements. No statement here runs long
+  // enough to be moved, but supplying the stub keeps the cost of checking for that in the
+  // measurement.
   sqlThreads: {
     run: () => {
       throw new Error('a statement took long');
@@ -69,7 +72,7 @@ const gateway = new Gateway({
 });
 consensus.lead();
 
-/** The processor time of this thread, in nanoseconds. */
+/** Returns this thread's CPU time, in nanoseconds. */
 function threadNs(): number {
   return Number(readFileSync('/proc/thread-self/schedstat', 'utf8').split(' ')[0]);
 }
@@ -131,7 +134,10 @@ prepared('COMMIT');
 let count = 0;
 const id = (): bigint => BigInt(((count++ * 7919) % rows) + 1);
 
-/** The workloads that use 64 sessions, one after the other. */
+/**
+ * The workloads that send their requests to 64 sessions in rotation, rather than to a single
+ * session.
+ */
 const ofMany: ReadonlySet<string> = new Set([
   'read by 64 sessions, prepared',
   'read by 64 sessions',
@@ -140,7 +146,7 @@ const ofMany: ReadonlySet<string> = new Set([
   'range of 1000 rows by 64 sessions, prepared',
 ]);
 
-/** Each workload makes its next request. */
+/** Each function builds its workload's next request. */
 const workloads: Readonly<Record<string, () => Buffer>> = {
   'read, prepared': () => request.query(0, [id()]),
   read: () => request.querySql(pointRead, [id()]),
@@ -154,7 +160,7 @@ const workloads: Readonly<Record<string, () => Buffer>> = {
     count % 10 === 0 ? request.exec(3, [id()]) : request.query(0, [id()]),
   'insert by 64 sessions, prepared': () => request.exec(1, [text, 1n]),
   'range of 1000 rows by 64 sessions, prepared': () => request.query(2, [id() % 9000n]),
-  // BEGIN, ten inserts, COMMIT: the time is that of one of these twelve requests.
+  // BEGIN, ten inserts and COMMIT. The reported time is the average over these twelve requests.
   'transaction, prepared': () => {
     const step = count++ % 12;
     if (step === 0 || step === 11) return request.exec(step === 0 ? 4 : 5, []);
@@ -164,7 +170,7 @@ const workloads: Readonly<Record<string, () => Buffer>> = {
 
 for (const [name, make] of Object.entries(workloads)) {
   if (wanted.length > 0 && !wanted.includes(name)) continue;
-  // The requests are made before, since encoding them is the work of a client.
+  // Encode the requests in advance, so that the client's work is not included in the measurement.
   const requests = Array.from({ length: 1200 }, make);
   const sessions = ofMany.has(name) ? others : [session];
   const run = async (forMs: number): Promise<number> => {
@@ -191,7 +197,8 @@ for (const [name, make] of Object.entries(workloads)) {
   };
   if (isOnDemand) {
     for await (const line of createInterface({ input: process.stdin })) {
-      // For planted code: see metrics.ts.
+      // Publish the line read from stdin as the global `turn`. Code that a developer temporarily
+      // adds to the server can read it to choose which implementation the next measurement runs.
       Object.assign(globalThis, { turn: line });
       process.stdout.write(`${(await measure()).micros}\n`);
     }

@@ -7,9 +7,12 @@ const MODULES = '-modfile=rqlite.mod';
 const server = join(import.meta.dirname, 'bin/rqlite');
 const load = join(import.meta.dirname, 'bin/load-rqlite');
 
-/** Servers of rqlite, in the version that bench/load/rqlite.mod names. Builds them: the first time takes minutes. */
+/**
+ * Builds the rqlite version that bench/load/rqlite.mod pins, and returns it as a system under test.
+ * The first build takes minutes.
+ */
 export function rqlite(): Contestant {
-  // The server has SQLite in it, which is written in C.
+  // The server embeds SQLite, so it needs cgo.
   buildGo(server, [MODULES, 'github.com/rqlite/rqlite/v8/cmd/rqlited'], true);
   buildGo(load, [MODULES, '-tags', 'rqlite', '.']);
   const modules = readFileSync(join(import.meta.dirname, 'load/rqlite.mod'), 'utf8');
@@ -27,7 +30,8 @@ export function rqlite(): Contestant {
           directory,
         ],
         port,
-        // Its first lines are a picture, before it serves: the load program waits for a leader.
+        // Treat the server as ready once it prints its startup banner. That is enough, because the
+        // load generator waits for a leader.
         ready: '\n',
       }));
       return startTogether(commands, load);

@@ -6,8 +6,9 @@ import { atExit, compile, run, startHelper } from './native.ts';
 const SIZE_BYTES = 4 * 2 ** 30;
 
 /**
- * A disk with a slow flush for each server. The disk is ext4 on a loop device, on a file of a file system that delays fsync
- * (native/slow-disk.c). So the delay applies however a server writes.
+ * Gives each server a disk with slow flushes. Each disk is ext4 on a loop device, backed by a file
+ * system that delays fsync (native/slow-disk.c). The delay therefore applies regardless of how a
+ * server writes.
  */
 export class SlowDisks {
   readonly #base: string;
@@ -20,7 +21,7 @@ export class SlowDisks {
     this.#delayUs = conditions.syncDelayMs * 1000;
   }
 
-  /** Where the disk of a server is mounted. */
+  /** Returns the mount point of a server's disk. */
   directoryOf(id: number): string {
     return join(this.#base, `disk-${id}`);
   }
@@ -42,7 +43,7 @@ export class SlowDisks {
     }
   }
 
-  /** Removes the disks. This also ends the programs behind them. */
+  /** Unmounts the disks, which also stops the processes that serve them. */
   unmount(): void {
     this.#forget();
     for (let at = this.#mounted.pop(); at !== undefined; at = this.#mounted.pop())

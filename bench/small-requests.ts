@@ -1,15 +1,18 @@
 import type { Database } from '../packages/client/src/index.ts';
 import type { Echo } from './echo.ts';
 
-/** A small request every few milliseconds, as an application sends it. */
+/** The pause between small requests, which mimics an application. */
 const PAUSE_MS = 2;
 
-/** The title of the measurement that all others are compared with. */
+/**
+ * The title of the baseline measurement, in which the server handles nothing but the small
+ * requests.
+ */
 export const nothing = 'nothing else';
 
 const kinds = ['readLarge', 'readSmall', 'writeSmall', 'echo', 'disk'] as const;
 
-/** Milliseconds, by the kind of the small request. */
+/** Latencies in milliseconds, keyed by the kind of request. */
 type Times = Readonly<Record<(typeof kinds)[number], number[]>>;
 
 interface Measurement {
@@ -19,18 +22,18 @@ interface Measurement {
 
 /** Connections for the small requests. */
 export interface SmallClients {
-  /** To the database that the long statement uses. */
+  /** A connection to the database that the long statement uses. */
   readonly own: Database;
-  /** To another database. */
+  /** A connection to a different database. */
   readonly other: Database;
   readonly writer: Database;
-  /** For comparison: how long the machine makes any server wait. */
+  /** An echo server, whose latency shows the delay that this machine imposes on any server. */
   readonly echo: Echo;
-  /** The same for a program that writes to the disk before it answers. */
+  /** An echo server that writes to disk before it responds, as a baseline for writes. */
   readonly disk: Echo;
 }
 
-/** Measures small requests while the same server does something else. */
+/** Measures the latency of small requests while the server is busy with other work. */
 export class SmallRequests {
   readonly #clients: SmallClients;
   readonly #measurements = new Map<string, Measurement>();
@@ -39,7 +42,10 @@ export class SmallRequests {
     this.#clients = clients;
   }
 
-  /** Sends small requests until `work` has ended. Measurements with the same title count as one. */
+  /**
+   * Sends small requests until `work` finishes, and records their latencies. Measurements with the
+   * same title are merged.
+   */
   async during(title: string, work: () => Promise<unknown>): Promise<void> {
     const startedAt = performance.now();
     const times = await this.send(work);
@@ -54,7 +60,7 @@ export class SmallRequests {
     for (const kind of kinds) earlier.times[kind].push(...times[kind]);
   }
 
-  /** The same, without a measurement. */
+  /** Like `during`, but returns the latencies without recording them. */
   async send(work: () => Promise<unknown>): Promise<Times> {
     const { disk, echo, other, own, writer } = this.#clients;
     const times: Times = { readLarge: [], readSmall: [], writeSmall: [], echo: [], disk: [] };
@@ -81,7 +87,11 @@ export class SmallRequests {
     return times;
   }
 
-  /** A row for each title. For each kind of request it has the p99, how many times that of an idle server this is, and the longest. */
+  /**
+   * Returns the results table, with one row for each title passed to `during`. For each kind of
+   * request, a row shows the p99 latency, its ratio to the p99 on an idle server, and the maximum
+   * latency.
+   */
   rows(): string[][] {
     const idle = this.#measurements.get(nothing)?.times;
     return [...this.#measurements].map(([title, { seconds, times }]) => [
@@ -96,7 +106,6 @@ export class SmallRequests {
   }
 }
 
-/** Resolves after this time. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

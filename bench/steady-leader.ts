@@ -1,7 +1,10 @@
 /**
- * Saturates three servers with default settings, and counts the elections. Exits with 1 if there is one.
+ * Saturates three servers with default settings, and counts the elections. Exits with status 1 if
+ * there are any.
+ *
  * Usage: node --import=tsx bench/steady-leader.ts [--minutes N] [--round-trip-ms N]
- * A round-trip time needs root, because each server gets a network namespace.
+ *
+ * --round-trip-ms requires root, because it puts each server in a network namespace.
  */
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
@@ -10,7 +13,7 @@ import { buildLoad, prepareTables, runLoad } from './load.ts';
 import { surroundingsFor } from './surroundings.ts';
 import { ThreeServers } from './three-servers.ts';
 
-/** These loads run at the same time, and no client pauses between its requests. */
+/** These workloads run concurrently, with no pauses between requests. */
 const loads = [
   { workload: 'insert', connections: 256 },
   { workload: 'update', connections: 64 },
@@ -18,7 +21,7 @@ const loads = [
   { workload: 'range', connections: 16 },
 ];
 
-/** The highest term of the servers. Every election raises it. */
+/** Returns the highest term on any server. Every election increments it. */
 async function termOf({ addresses }: ThreeServers): Promise<number> {
   const terms = addresses.map(async (address) => {
     const metrics = await (await fetch(`http://${address}/metrics`)).text();

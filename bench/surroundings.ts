@@ -5,18 +5,22 @@ import type { Conditions } from './cells.ts';
 import { DelayedNetwork } from './delayed-network.ts';
 import { SlowDisks } from './slow-disks.ts';
 
-/** The disks and the network of the three servers. */
+/** The disks and the network that the three servers run on. */
 export interface Surroundings {
-  /** Makes an empty data directory for server 1, 2 or 3. */
+  /** Creates an empty data directory for server 1, 2 or 3. */
   newDirectory(id: number): Promise<string>;
-  /** The host part of a server's address. */
+  /** Returns the host part of a server's address. */
   hostOf(id: number): string;
-  /** Changes a command so that it runs in the network of a server. */
+  /** Wraps a command so that it runs in a server's network namespace. */
   inside(id: number, command: ServerCommand): ServerCommand;
   close(): Promise<void>;
 }
 
-/** Makes the surroundings for these conditions. Delays need root. @param parent the folder for all files */
+/**
+ * Sets up the servers' disks and network with the delays given in `conditions`. Injecting delays
+ * requires root.
+ * @param parent the directory in which all files are created
+ */
 export async function surroundingsFor(
   conditions: Conditions,
   parent: string,

@@ -17,13 +17,13 @@ const READY_TIMEOUT_MS = 30_000;
 const ASK_TIMEOUT_MS = 5000;
 const PAUSE_MS = 50;
 
-/** A cluster of three servers of one kind, with new data directories. */
+/** A three-server cluster of one kind, with fresh data directories. */
 export class ThreeServers {
   readonly commands: ServerCommand[] = [];
   readonly servers: ServerProcess[] = [];
   readonly addresses: string[] = [];
 
-  /** See `Kind`. */
+  /** A directory with `tls.crt`, `tls.key` and `ca.crt`. It is set if the cluster uses TLS. */
   readonly certificates: string | undefined;
   readonly #dial: Dial | undefined;
 
@@ -35,7 +35,7 @@ export class ThreeServers {
     this.#dial = dialWithTls(dialWithNode, options);
   }
 
-  /** Starts the servers. Resolves when all are voters. */
+  /** Starts the servers, and resolves once all of them are voters. */
   static async start(kind: Kind, surroundings: Surroundings): Promise<ThreeServers> {
     const all = new ThreeServers(kind);
     try {
@@ -48,7 +48,7 @@ export class ThreeServers {
     }
   }
 
-  /** The address of the leader. */
+  /** Returns the leader's address. */
   leader(): Promise<string> {
     return new Cluster(this.addresses, this.#dial).leader(AbortSignal.timeout(READY_TIMEOUT_MS));
   }
@@ -68,7 +68,10 @@ export class ThreeServers {
     this.addresses.push(`${host}:${port}`);
   }
 
-  /** dqlited servers join and become voters by themselves. C servers have to be added and promoted. */
+  /**
+   * dqlited servers join and become voters automatically. C servers must be added and promoted
+   * explicitly.
+   */
   async #untilVoters(kind: Kind): Promise<void> {
     const cluster = new Cluster(this.addresses, this.#dial);
     const deadline = performance.now() + READY_TIMEOUT_MS;
@@ -86,7 +89,10 @@ export class ThreeServers {
     throw new Error(`three servers of ${kind.name} did not start: ${String(reason)}`);
   }
 
-  /** Makes the newest member a voter, and adds the next server. */
+  /**
+   * Promotes the most recently added server to voter, and then adds the next server, if any.
+   * `members` is the current number of cluster members, which is also the id of the newest one.
+   */
   async #makeVoter(cluster: Cluster, members: number): Promise<void> {
     const signal = AbortSignal.timeout(ASK_TIMEOUT_MS);
     if (members > 1) await cluster.assign(BigInt(members), 'voter', signal).catch(() => {});

@@ -1,8 +1,12 @@
 /**
- * Imports a database, changes all of it with UPDATE, CREATE INDEX and VACUUM, and kills servers meanwhile. Each statement must have happened
- * as a whole or not at all.
- * Usage: node --import=tsx bench/whole-tables.ts DIR [--megabytes N] [--memory SIZE] [--servers N] [--kills N] [--seed N]
- * DIR must be empty. It takes up to six times the size of the database for one server, and is removed at the end.
+ * Imports a database and rewrites all of it with UPDATE, CREATE INDEX and VACUUM, while killing
+ * servers. Checks that each statement is atomic.
+ *
+ * Usage: node --import=tsx bench/whole-tables.ts DIR [--megabytes N] [--memory SIZE] [--servers N]
+ * [--kills N] [--seed N]
+ *
+ * DIR must be empty. It grows to as much as six times the database's size per server, and is
+ * removed at the end.
  */
 import { rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';

@@ -1,6 +1,7 @@
 #!/usr/bin/env node
-// Builds the addon with cargo, copies it to where index.js looks for it, and prints its types into addon.d.ts.
-// With `--check` it writes nothing, and fails when addon.d.ts differs from the types in the code.
+// Builds the addon with cargo, copies it to where index.js looks for it, and generates its type
+// declarations in addon.d.ts. With `--check`, it writes nothing and fails if addon.d.ts is out of
+// date.
 import { spawnSync } from 'node:child_process';
 import {
   copyFileSync,
@@ -21,7 +22,8 @@ const typesPath = join(here, 'addon.d.ts');
 const check = process.argv.includes('--check');
 
 function build(typesFolder) {
-  // The compiler writes the types only when it compiles, and it compiles only when a file has changed.
+  // Touch the source to force a rebuild. The type definitions are only emitted during compilation,
+  // which cargo skips if no file has changed.
   utimesSync(join(here, 'src/lib.rs'), new Date(), new Date());
   const cargo = spawnSync('cargo', ['build', '--release', '--locked', '--quiet'], {
     cwd: here,
@@ -31,7 +33,10 @@ function build(typesFolder) {
   if (cargo.status !== 0) process.exit(cargo.status ?? 1);
 }
 
-/** The text of addon.d.ts, made from the files that napi-derive has written into `typesFolder`. */
+/**
+ * Returns the contents of addon.d.ts, generated from the files that napi-derive wrote to
+ * `typesFolder`.
+ */
 function printTypes(typesFolder) {
   const items = readdirSync(typesFolder)
     .flatMap((file) => readFileSync(join(typesFolder, file), 'utf8').split('\n'))

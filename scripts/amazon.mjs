@@ -1,6 +1,7 @@
 /**
- * Compiles src/archive/amazon.ts, with Amazon's packages, to the file amazon.cjs, which only a program with a bucket loads. The packages
- * have a thousand files and seldom change, so the result is kept for the next build.
+ * Bundles src/archive/amazon.ts and the AWS SDK packages into amazon.cjs, which a server loads only
+ * when it uses an S3 bucket. The packages have a thousand files and rarely change, so the bundle is
+ * cached between builds.
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -9,7 +10,10 @@ import { build } from 'esbuild';
 
 const entry = 'src/archive/amazon.ts';
 
-/** Writes amazon.cjs into the folder `out`. Returns the files that went into it. */
+/**
+ * Writes amazon.cjs to the directory `out`, and returns the paths of the files that were bundled
+ * into it.
+ */
 export async function buildAmazon(root, out) {
   const sources = [join(root, entry), join(root, 'package-lock.json'), new URL(import.meta.url)];
   const hash = createHash('sha256');
@@ -34,7 +38,7 @@ async function bundle(root) {
     platform: 'node',
     target: 'node20.19',
     format: 'cjs',
-    // Of ES modules, the commands that nobody uses are left out.
+    // Prefer ES modules, so that tree shaking removes unused commands.
     mainFields: ['module', 'main'],
     minifyWhitespace: true,
     metafile: true,
@@ -52,7 +56,10 @@ function readCache(path) {
   }
 }
 
-/** A cache that cannot be written costs time at the next build, nothing else. */
+/**
+ * Writes the bundle to the cache. Errors are ignored, because a missing cache only slows down the
+ * next build.
+ */
 function writeCache(path, built) {
   try {
     mkdirSync(dirname(path), { recursive: true });

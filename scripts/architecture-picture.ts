@@ -8,7 +8,7 @@ interface Box {
 const [WIDTH, HEIGHT] = [840, 436];
 const SERVER = { y: 122, width: 210, height: 298 };
 const PART = { inset: 16, width: 178, height: 50 };
-/** Distances of the parts from the top of their server. */
+/** Each component's offset from the top of its server's box. */
 const rows = { sqlite: 44, raft: 136, log: 228 };
 
 const servers = [
@@ -20,7 +20,7 @@ const [left, leader, right] = servers;
 
 const clients: Box = { x: 240, y: 14, width: 360, height: 50 };
 
-/** The picture has its own background, so that it can be read on every page. */
+/** The diagram has its own background, so that it is legible on any page. */
 const css = `
 text { font-family: -apple-system, "Segoe UI", "Noto Sans", Helvetica, Arial, sans-serif; font-size: 13px; fill: #1f2328 }
 .strong { font-weight: 600; font-size: 14px }
@@ -53,7 +53,7 @@ function text(x: number, y: number, content: string, kind = '', anchor = 'middle
   return `<text class="${kind}" x="${x}" y="${y}" text-anchor="${anchor}">${content}</text>`;
 }
 
-/** A box with a name, and what it does below. */
+/** Draws a box with a component's name and, below it, its role. */
 function part(x: number, y: number, name: string, doing: string): string[] {
   const middle = x + PART.width / 2;
   return [
@@ -78,7 +78,7 @@ function arrow(fromX: number, fromY: number, toX: number, toY: number): string {
   return `<path class="arrow" marker-end="url(#head)" d="M${fromX} ${fromY}L${toX} ${toY}"/>`;
 }
 
-/** The number of a step, as in the text beside the picture. */
+/** Draws a step number, which matches the text that accompanies the diagram. */
 function step(x: number, y: number, digit: number): string {
   return `<circle class="number" cx="${x}" cy="${y}" r="9"/>${text(x, y + 4, String(digit), 'digit')}`;
 }
@@ -111,7 +111,10 @@ function arrows(): string[] {
   ];
 }
 
-/** docs/pictures/architecture.svg: the way of a write through the servers. `npm run docs` writes it. */
+/**
+ * Draws the path of a write through the servers. `npm run docs` saves it as
+ * docs/pictures/architecture.svg.
+ */
 export function architecturePicture(): string {
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}">
 <title>A client sends an INSERT to the leader. SQLite changes pages, and Raft writes them to the logs of all servers.</title>

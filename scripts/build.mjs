@@ -1,7 +1,7 @@
 /**
- * Compiles src/ to dist/js/ with esbuild, together with the npm packages that it uses: Node loads a few large files several times as
- * fast as hundreds of small ones. The stack of an error names lines in dist/js/. With `NODE_OPTIONS=--enable-source-maps` it names
- * lines in src/.
+ * Bundles src/ and its npm dependencies into dist/js/ with esbuild. Node loads a few large files
+ * several times faster than hundreds of small ones. Stack traces refer to dist/js/, or to src/ with
+ * `NODE_OPTIONS=--enable-source-maps`.
  */
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -10,39 +10,46 @@ import { build } from 'esbuild';
 import { buildAmazon } from './amazon.mjs';
 import { buildPrograms } from './programs.mjs';
 
-/** A file with such a name is started as a thread or as a process. In dist/js/ it is a file of the same name. */
+/**
+ * Matches the source files that are the entry points of worker threads and child processes. Each is
+ * bundled into a file of the same base name in dist/js/.
+ */
 const isEntry = (path) => path.endsWith('-worker.ts');
 
 /**
- * A server keeps these programs as texts until it starts the threads, because an upgrade may have replaced the files by then. So each is one
- * file without imports.
+ * The workers whose code a server reads at startup and keeps in memory, because an upgrade may
+ * replace the files before the workers are started. Each must therefore be a single file with no
+ * imports.
  */
 const keptAsText = ['sql-worker', 'password-worker'];
 
-/** A thread that few servers run. It is one file, which starts faster than the many files that other programs share. */
+/**
+ * Workers that few servers run. Each is bundled as a single file, which loads faster than many
+ * shared chunks.
+ */
 const alone = ['archive-worker'];
 
-/** The programs that each server runs: its process, and its Raft thread. */
+/** The entry points that every server runs: the main process and the Raft thread. */
 const programs = {
   main: 'src/cli/main.ts',
   'raft-worker': 'src/cluster/raft-thread/raft-worker.ts',
 };
 
-/** What programs import from the package `dqlited`. */
+/** The public entry points of the `dqlited` package. */
 export const modules = {
   client: 'src/embedded/client.ts',
   server: 'src/embedded/index.ts',
   testing: 'src/testing/index.ts',
 };
 
-/** Packages with native code cannot be put into a file of JavaScript. */
+/** Packages with native code cannot be bundled. */
 const native = ['lz4-napi', 'msgpackr-extract'];
 
-/** Packages that are not ES modules call `require`. */
+/** Bundled CommonJS packages need `require`. */
 const requireForPackages =
   "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);";
 
-/** Compiles the checkout at `root` into the folder `out`. */
+/** Compiles the checkout at `root` into the directory `out`. */
 export async function compile(root, out) {
   const sources = readdirSync(join(root, 'src'), { recursive: true });
   const started = sources.filter(isEntry).map((path) => [basename(path, '.ts'), join('src', path)]);
@@ -80,7 +87,7 @@ export async function compile(root, out) {
       entryPoints: entries(isText),
       format: 'cjs',
       outExtension: { '.js': '.cjs' },
-      // Such a thread loads no files.
+      // These workers load no files, so `import.meta.url` can be empty.
       define: { 'import.meta.url': '""' },
       minifyWhitespace: true,
     }),
@@ -95,8 +102,10 @@ export async function compile(root, out) {
 }
 
 /**
- * The package with SQLite is no dependency of ours: it asks for Node.js 22, although all that we use of it runs on 20, and npm would
- * warn each user. Returns the path of the copied file.
+ * Copies SQLite's WebAssembly file into the build, and returns its source path. The file is copied
+ * so that `@sqlite.org/sqlite-wasm` need not be a runtime dependency. That package declares that it
+ * needs Node.js 22 or later, so npm would warn every Node.js 20 user, even though the parts that we
+ * use run on 20.
  */
 function copySqlite(root, out) {
   const path = 'node_modules/@sqlite.org/sqlite-wasm/dist/sqlite3.wasm';
@@ -104,7 +113,7 @@ function copySqlite(root, out) {
   return path;
 }
 
-/** The licenses of the packages that `files` belong to, which are paths from `root`. */
+/** Returns the license texts of the packages that contain `files`, which are relative to `root`. */
 export function licenses(root, files) {
   const folders = files.map((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0]);
   return [...new Set(folders)]

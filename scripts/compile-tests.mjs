@@ -25,14 +25,22 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const sourceFolders = ['src', 'packages', 'test', 'scripts', 'bench'];
 const ignoredFolders = ['node_modules', 'dist', 'bin', 'fixtures'];
 
-/** The compiled tree lies below node_modules, so that its files find the installed packages. */
+/**
+ * The compiled tree is inside node_modules, so that its files can resolve the installed packages.
+ */
 const compiledRoot = join(root, 'node_modules/.cache/compiled');
 const manifestPath = join(compiledRoot, 'manifest.json');
 
-/** tap leaves the frames of `node_modules/@tapjs` out of stack traces, so its bundle goes there. */
+/**
+ * The path of the bundled `tap` test framework. tap omits frames under `node_modules/@tapjs` from
+ * stack traces, so placing the bundle there keeps tap's own frames out of failure reports.
+ */
 export const tapBundle = join(compiledRoot, 'node_modules/@tapjs/bundle.mjs');
 
-/** Returns the compiled file for `path`, which is relative to the repository, or else `path`. */
+/**
+ * Maps `path`, which is relative to the repository, to its compiled file. Returns `path` itself if
+ * the file is not compiled.
+ */
 export function compiledPath(path, tree = compiledRoot) {
   const isCompiled = path.endsWith('.ts') && sourceFolders.includes(path.split('/')[0]);
   return isCompiled ? join(tree, path.replace(/\.ts$/, '.mjs')) : path;
@@ -51,7 +59,8 @@ export async function compileTests() {
   }
   const removed = Object.keys(known).filter((path) => current[path] === undefined);
   if (jobs.length + removed.length === 0) return;
-  // If this run fails halfway, the old manifest no longer describes the tree.
+  // The manifest records the source hash of each compiled file. Drop the entries of changed files
+  // before recompiling them, so that the manifest stays accurate if this run fails halfway.
   const unchanged = Object.entries(known).filter(([path, hash]) => current[path] === hash);
   replaceFile(manifestPath, JSON.stringify(Object.fromEntries(unchanged)));
   for (const path of removed) rmSync(compiledPath(path), { force: true });
@@ -60,8 +69,8 @@ export async function compileTests() {
 }
 
 /**
- * Copies the compiled tree, with `source` as the content of the file at `path`. Returns the folder of
- * the copy, which the caller removes.
+ * Makes a copy of the tree of compiled files in which the file at `path` is compiled from `source`
+ * instead of its real content. Returns the copy's directory, which the caller must remove.
  */
 export async function compileVariant(path, source) {
   const tree = mkdtempSync(`${compiledRoot}-variant-`);
@@ -69,7 +78,9 @@ export async function compileVariant(path, source) {
   for (const folder of new Set(paths.map(dirname))) {
     mkdirSync(join(tree, folder), { recursive: true });
   }
-  // Hard links are safe, because a file is always replaced and never overwritten.
+  // The copy can share files with the original tree through hard links. Compiled files are always
+  // replaced by a rename and never modified in place, so changing one tree does not affect the
+  // other.
   for (const one of paths) linkSync(compiledPath(one), compiledPath(one, tree));
   await compileFile(path, source, tree);
   return tree;
@@ -110,8 +121,9 @@ function withCompiledImports(code, file) {
     if (specifier.endsWith('.ts')) return specifier.replace(/\.ts$/, '.mjs');
     return new URL(specifier, pathToFileURL(file)).href;
   };
-  // esbuild starts each import statement on a new line and uses double quotes, whereas the programs
-  // that tests embed in template literals use single quotes.
+  // Match only imports that start a line and use double quotes, which is how esbuild writes them.
+  // This leaves alone the imports in programs that tests embed in template literals, because those
+  // use single quotes.
   const imports = /(^(?:import|export|\})(?: .*)? from |^import |\bimport\()"([^"]+)"/gm;
   return code
     .replace(imports, (_, start, specifier) => `${start}"${target(specifier)}"`)
@@ -119,8 +131,9 @@ function withCompiledImports(code, file) {
 }
 
 /**
- * Bundles tap, whose many modules take longer to load than most tests take to run. The default export
- * is a variable, so that files in a shared process can each get a test of their own as `t`.
+ * Bundles tap, whose many modules take longer to load than most tests take to run. The bundle's
+ * default export can be reassigned, so that each test file in a shared process receives its own
+ * subtest as `t`.
  */
 async function bundleTap() {
   const contents = `

@@ -1,8 +1,9 @@
 /**
- * Builds the console, the web page in packages/console, into packages/console/dist. A server starts without it, and shows it as soon
- * as it is there: building it beside the server makes the first start no longer.
+ * Builds the web console in packages/console into packages/console/dist. A server can start without
+ * the console, and serves it as soon as it exists, so a background build does not delay the first
+ * start.
  *
- * Usage as a program: node scripts/console.mjs
+ * Usage: node scripts/console.mjs
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -23,7 +24,7 @@ import { gzipSync } from 'node:zlib';
 const program = fileURLToPath(import.meta.url);
 const checkout = join(dirname(program), '..');
 
-/** Builds the console when its sources have changed. */
+/** Builds the console if its sources have changed. */
 export async function buildConsole(root = checkout) {
   const folder = join(root, 'packages/console');
   if (!existsSync(folder)) return;
@@ -45,7 +46,8 @@ export async function buildConsole(root = checkout) {
     jsxImportSource: 'preact',
     logLevel: 'warning',
   });
-  // Complete or not at all: another process may build it, too, or a server may read it.
+  // Build in a temporary directory and rename it, because another build or a server may be using
+  // `dist` concurrently.
   const fresh = join(folder, `dist.${process.pid}`);
   mkdirSync(fresh, { recursive: true });
   let page = readFileSync(join(folder, 'src/index.html'), 'utf8');
@@ -63,7 +65,7 @@ export async function buildConsole(root = checkout) {
   renameSync(fresh, dist);
 }
 
-/** The same in a process of its own, which goes on when this one ends. */
+/** Like `buildConsole`, but builds in a detached process that outlives this one. */
 export function buildConsoleLater(root = checkout) {
   const folder = join(root, 'packages/console');
   if (!existsSync(folder) || isCurrent(folder, stateOf(root))) return;
@@ -78,7 +80,7 @@ function isCurrent(folder, wanted) {
   }
 }
 
-/** Changes whenever a source is written, or a package gets another version. */
+/** Returns a fingerprint that changes whenever a source file or a package version does. */
 function stateOf(root) {
   const sources = join(root, 'packages/console/src');
   const files = readdirSync(sources, { recursive: true }).map((name) => join(sources, name));

@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
- * Builds the Debian package dqlited_VERSION_ARCH.deb for the architecture of this machine, and prints its path. It needs dpkg-deb.
- * The package has its own Node.js, because the releases in Debian and Ubuntu are too old or get no corrections.
+ * Builds the Debian package dqlited_VERSION_ARCH.deb for this machine's architecture, and prints
+ * its path. Requires dpkg-deb. The package bundles Node.js, because the versions in Debian and
+ * Ubuntu are too old or no longer receive fixes.
  *
  * Usage: scripts/deb.mjs [--out DIR] [--node FILE] [--version VERSION]
  */
@@ -28,15 +29,20 @@ import { setUpOrExit } from './setup.mjs';
 const root = fileURLToPath(new URL('..', import.meta.url));
 const { version: ownVersion } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
-/** The Node.js in the package. Tests run servers on this release. */
+/**
+ * The version of Node.js that the Debian package bundles. The tests run servers on this version.
+ */
 const NODE_RELEASE = '26.15.0';
 const nodeWanted = 'bin/node in an unpacked release of Node.js with --node';
 const home = 'usr/lib/dqlited';
 const docs = 'usr/share/doc/dqlited';
-/** What npm packages bring along for browsers and for their own tests. */
+/** Matches the files that npm packages ship only for browsers or for their own tests. */
 const unused = /\/(test|src|scripts)$|\.d\.m?ts$|-(async|jspi|dynamic-main)\.\w+$/;
 
-/** Builds the package in the folder `out`. `node` is the program that the package brings along. @returns its path */
+/**
+ * Builds the package in the directory `out`, and returns its path. `node` is the Node.js executable
+ * to bundle.
+ */
 function buildPackage({ node, out, version }) {
   const architecture = run('dpkg', '--print-architecture').trim();
   const tree = mkdtempSync(join(tmpdir(), 'dqlited-deb-'));
@@ -49,7 +55,7 @@ function buildPackage({ node, out, version }) {
     addControl(tree, { architecture, version });
     const file = join(resolve(out), `dqlited_${version}_${architecture}.deb`);
     mkdirSync(out, { recursive: true });
-    // With xz the package would be a quarter smaller, and take minutes to build.
+    // Use zstd. xz would make the package a quarter smaller, but would take minutes.
     run('dpkg-deb', '--root-owner-group', '-Zzstd', '--build', tree, file);
     return file;
   } finally {
@@ -57,7 +63,7 @@ function buildPackage({ node, out, version }) {
   }
 }
 
-/** What the npm package has, with its dependencies and with Node.js. */
+/** Adds the contents of the npm package, its dependencies, and Node.js. */
 function addProgram(tree, node, version) {
   const report = run('npm', 'pack', '--json', '--dry-run', '--ignore-scripts');
   const [{ files }] = JSON.parse(report.slice(report.indexOf('[')));
@@ -82,7 +88,7 @@ function addProgram(tree, node, version) {
   symlinkSync(`../lib/dqlited/bin/dqlited`, join(tree, 'usr/bin/dqlited'));
 }
 
-/** The manual page and the completion of the command line. */
+/** Adds the man page and the shell completions. */
 function addShellHelp(tree, version) {
   const page = run(process.execPath, '--import=tsx', 'scripts/man-page.ts', version);
   write(tree, 'usr/share/man/man1/dqlited.1.gz', zipped(page));
@@ -143,7 +149,7 @@ function addControl(tree, { architecture, version }) {
   write(tree, 'DEBIAN/control', [name, ...fields, ...others].join('\n'));
 }
 
-/** The newest version of the C library that a program in the package asks for. */
+/** Returns the highest glibc version that any binary in the package requires. */
 function neededLibc(tree) {
   const folder = join(tree, home);
   const names = readdirSync(folder, { recursive: true }).filter((name) =>
@@ -155,7 +161,10 @@ function neededLibc(tree) {
   return `2.${Math.max(...versions.map(([, minor]) => Number(minor)))}`;
 }
 
-/** Node.js for this architecture, from its npm package, which a folder beside the other packages keeps. */
+/**
+ * Installs Node.js for this architecture from its npm package into a cache directory, and returns
+ * the executable's path.
+ */
 function nodeRelease() {
   const name = `node-linux-${process.arch}`;
   const folder = join(root, 'node_modules/.cache/dqlited-deb', NODE_RELEASE);
@@ -181,7 +190,7 @@ function write(tree, path, content) {
   writeFileSync(join(tree, path), content);
 }
 
-/** Without a time in it, so that the same sources give the same file. */
+/** Compresses without a timestamp, so that the output is reproducible. */
 function zipped(content) {
   return gzipSync(content, { level: 9 });
 }
@@ -207,7 +216,7 @@ try {
   const { out, node = nodeRelease(), version } = values;
   process.stdout.write(`${buildPackage({ out, node: resolve(node), version })}\n`);
 } catch (error) {
-  // What a program has said about its failure is on stderr already.
+  // A failed command has already written its error to stderr.
   const reason = error.code === 'ENOENT' ? `cannot run ${error.path}: install it` : error.message;
   process.stderr.write(`the package cannot be built: ${reason}\n`);
   process.exitCode = 1;

@@ -1,6 +1,8 @@
 /**
- * Draws docs/pictures/demo.svg, what `dqlited demo` leaves on a terminal after its leader was killed:
- * `node --import=tsx scripts/demo-picture.ts`. Needs the program `script` (util-linux), which gives the demo a terminal.
+ * Generates docs/pictures/demo.svg, a screenshot of `dqlited demo` after its leader has been
+ * killed. Requires `script` from util-linux, which gives the demo a terminal.
+ *
+ * Usage: node --import=tsx scripts/demo-picture.ts
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -17,9 +19,9 @@ const MARGIN = 18;
 const BASELINE = 14;
 const FONT = 'ui-monospace, SFMono-Regular, Menlo, Consolas, "DejaVu Sans Mono", monospace';
 const BARS = '▁▂▃▄▅▆▇█';
-/** A dark window, with its own background: it looks the same on light and on dark pages. */
+/** The window has its own dark background, so that it looks the same on light and dark pages. */
 const colours = { background: '#161b22', border: '#484f58', text: '#e6edf3' };
-/** By the number of the terminal's style; 2 is dim. */
+/** Colours by ANSI style code. 2 is dim. */
 const styles: Readonly<Record<number, string>> = {
   2: '#8b949e',
   31: '#ff7b72',
@@ -28,7 +30,7 @@ const styles: Readonly<Record<number, string>> = {
   36: '#76e3ea',
 };
 
-/** Everything that the demo writes to its terminal while its leader is killed. */
+/** Runs the demo, kills its leader, and returns all terminal output. */
 async function record(): Promise<string> {
   const line = `env -u NO_COLOR TERM=xterm ${COMMAND}`;
   const child = spawn('script', ['-qfec', line, '/dev/null'], {
@@ -74,13 +76,14 @@ function drawLine(line: Line, row: number): string[] {
     if (text.trim() === '') return [];
     if ([...text].some((character) => BARS.includes(character))) return drawBars(text, x, y, fill);
     const weight = style === 1 ? ' font-weight="bold"' : '';
-    // Every font is as wide as the columns.
+    // Stretch or squeeze the text to exactly the width of the terminal columns that it occupies, so
+    // that it lines up whichever font the viewer has.
     const length = `textLength="${round(text.length * COLUMN)}"`;
     return `<text x="${x}" y="${y + BASELINE}" fill="${fill}" ${length}${weight} xml:space="preserve">${escaped(text)}</text>`;
   });
 }
 
-/** Bars as shapes: few fonts have them in one height. */
+/** Draws block characters as rectangles, because few fonts render them at consistent heights. */
 function drawBars(text: string, x: number, y: number, fill: string): string[] {
   return [...text].flatMap((character, i) => {
     const height = ((BARS.indexOf(character) + 1) / BARS.length) * (ROW - 3);

@@ -1,12 +1,14 @@
 #!/usr/bin/env node
 /**
- * Checks that a process which writes with the addon survives a pause, such as one of `docker pause`. The script pauses and
- * resumes the process again and again. Run it by hand, as root, on a system with cgroup v1:
+ * Checks that a process writing through the addon survives being frozen, as by `docker pause`. The
+ * script repeatedly freezes and thaws the process. Run it manually, as root, on a system with
+ * cgroup v1:
  *
  *   node scripts/frozen-writer.mjs [SECONDS] [MIN_MS] [MAX_MS] [--no-threads]
  *
- * MIN_MS and MAX_MS are the shortest and the longest pause. --no-threads also keeps the kernel from starting threads for the
- * process. The script prints a report, and exits with 1 when the process stopped writing or ended.
+ * MIN_MS and MAX_MS bound the length of each pause. --no-threads also prevents the kernel from
+ * starting threads for the process. The script prints a report, and exits with status 1 if the
+ * process stopped writing or exited.
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -24,7 +26,10 @@ const pathOf = (controller) => `/sys/fs/cgroup/${controller}/dqlited-${process.p
 for (const controller of groups) mkdirSync(pathOf(controller));
 const freezer = join(pathOf('freezer'), 'freezer.state');
 
-/** The program of the process. It prints a line each second: how many writes are done, and for how many seconds none was. */
+/**
+ * The child's source. Every second, it prints the number of completed writes and the seconds since
+ * it last made progress.
+ */
 const writer = `
   import { openDisk } from ${JSON.stringify(new URL('../src/storage/disk/open-disk.ts', import.meta.url))};
   import { writeFileSync } from 'node:fs';
@@ -83,7 +88,7 @@ while (performance.now() < until && ended === undefined) {
   writeFileSync(freezer, 'THAWED');
   freezes++;
 }
-// The process must continue after the last pause.
+// The process must resume writing after the last pause.
 const { written } = last;
 const deadline = performance.now() + 10_000;
 while (last.written <= written + 1 && performance.now() < deadline && ended === undefined)

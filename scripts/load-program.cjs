@@ -1,6 +1,7 @@
 /**
- * Loads a program of dist/js/, which scripts/programs.mjs has made. Half of the time of a start went into compiling JavaScript. So a server
- * keeps the compiled code in files beside the program, and the next start takes it from there.
+ * Loads a program that scripts/programs.mjs built in dist/js/. Without a cache, compiling
+ * JavaScript takes half of the startup time, so a server saves V8's compiled code next to the
+ * program and reuses it on the next start.
  */
 'use strict';
 
@@ -11,13 +12,19 @@ const { pathToFileURL } = require('node:url');
 const { Script } = require('node:vm');
 const { crc32 } = require('node:zlib');
 
-/** systemd names a directory that only the server can write. Anybody else who writes there could make the server run other code. */
-// biome-ignore lint/style/noProcessEnv: there are no settings yet
+/**
+ * systemd provides a directory that only the server can write to. This matters because anyone who
+ * can write to the cache can make the server run arbitrary code.
+ */
+// biome-ignore lint/style/noProcessEnv: this runs before the settings are loaded
 const folder = process.env.CACHE_DIRECTORY ?? __dirname;
-/** Other releases of Node.js compile in another way. */
+/** Compiled code is specific to the Node.js version and the architecture. */
 const ending = `.${process.version}-${process.arch}.compiled`;
 
-/** The parts that are loaded, by their file names. `isKept`: their compiled code came from a file. */
+/**
+ * The loaded chunks, keyed by file name. `isKept` is true if a chunk's compiled code needs no
+ * saving.
+ */
 const parts = new Map();
 
 function load(name) {
@@ -32,7 +39,7 @@ function load(name) {
 }
 
 function compile(part, file) {
-  // The build writes nothing but ASCII.
+  // The build output is pure ASCII.
   const source = readFileSync(file, 'latin1');
   part.sum = crc32(source);
   const cachedData = read(part);
@@ -41,7 +48,10 @@ function compile(part, file) {
   return part.script.runInThisContext();
 }
 
-/** V8 does not notice damaged code, and would run it. So the file begins with the checksums of the source and of the code. */
+/**
+ * Reads cached code. V8 would run corrupt code without noticing, so the file starts with checksums
+ * of the source and the code.
+ */
 function read({ file, sum }) {
   try {
     const bytes = readFileSync(file);
@@ -53,7 +63,10 @@ function read({ file, sum }) {
   }
 }
 
-/** Writes the compiled code of this thread to files, unless it came from them. It has all functions that have run until now. */
+/**
+ * Saves this thread's compiled code, unless it was loaded from the cache. The code covers every
+ * function that has run so far.
+ */
 function keepCompiled() {
   for (const part of parts.values()) {
     if (part.isKept) continue;
@@ -67,7 +80,7 @@ function keepCompiled() {
       writeFileSync(fresh, Buffer.concat([sums, code]));
       renameSync(fresh, part.file);
     } catch {
-      // The server may not write there, or the disk is full. Then the next start takes longer.
+      // The directory may be read-only or the disk full, which only slows down the next start.
       if (existsSync(fresh)) unlinkSync(fresh);
     }
   }

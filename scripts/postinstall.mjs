@@ -1,4 +1,7 @@
-/** Builds the addon of an installed package that was packed without one for this machine. The installation succeeds in any case. */
+/**
+ * Builds the addon after installation if the package has no prebuilt one for this machine. A failed
+ * build does not fail the installation.
+ */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -7,7 +10,7 @@ import { buildAddon } from './addon.mjs';
 const root = fileURLToPath(new URL('..', import.meta.url));
 const say = (message) => process.stderr.write(`dqlited: ${message}\n`);
 
-// In a checkout scripts/prepare.mjs builds the addon.
+// In a checkout, scripts/prepare.mjs builds the addon instead.
 if (!existsSync(join(root, 'src'))) {
   try {
     buildAddon(join(root, 'native-aio'), say);

@@ -1,6 +1,6 @@
 /**
- * Builds everything that the package `dqlited` holds. npm runs this before it packs a checkout, and in the clone of a git URL, where
- * no package may be installed yet.
+ * Builds the contents of the `dqlited` package. npm runs this before packing a checkout, and in its
+ * clone of a git URL, where dependencies may not be installed yet.
  */
 import { cpSync, existsSync, lstatSync, readFileSync, realpathSync, unlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -12,21 +12,25 @@ const root = resolve(fileURLToPath(new URL('..', import.meta.url)));
 
 await setUpOrExit();
 writeDeclarations();
-// biome-ignore lint/style/noProcessEnv: npm tells its settings in no other way
+// biome-ignore lint/style/noProcessEnv: npm passes its settings only through the environment
 replaceLinkToClone(process.env);
 
 /**
- * For a git URL, npm runs a second `npm install` in a temporary clone. With `--global` that one inherits the flag, and replaces the
- * global package, with the dependencies that are unpacked already, by a link to the clone. The first npm would unpack the package through
- * the link, and then delete the clone. So the link becomes a folder with those dependencies again.
+ * Repairs a global installation from a git URL. npm clones the repository into a temporary
+ * directory and runs a nested `npm install` there. The nested npm inherits `--global`, so it
+ * replaces the globally installed package, including its unpacked dependencies, with a symlink to
+ * the clone. The outer npm would then unpack the package through that symlink and delete the clone,
+ * leaving nothing installed. This function turns the symlink back into a directory with those
+ * dependencies.
  */
 function replaceLinkToClone(variables) {
   const { npm_config_cache: cache, npm_config_global_prefix: prefix } = variables;
-  // The second npm still needs the link.
+  // Do nothing when run by the nested `npm install` (which has _PACOTE_NO_PREPARE_ set), because it
+  // still needs the symlink.
   if (cache === undefined || prefix === undefined || variables._PACOTE_NO_PREPARE_) return;
   const installed = join(prefix, 'lib/node_modules/dqlited');
   if (!lstatSync(installed, { throwIfNoEntry: false })?.isSymbolicLink()) return;
-  // A link to a checkout is meant: `npm link` makes one.
+  // Keep a symlink to a real checkout, such as one that `npm link` created.
   const isClone = root.startsWith(join(realpathSync(cache), '_cacache/tmp/'));
   if (!isClone || realpathSync(installed) !== root) return;
   unlinkSync(installed);
@@ -35,7 +39,7 @@ function replaceLinkToClone(variables) {
   }
 }
 
-/** The installed packages that a server needs when it runs. */
+/** Returns the directories of the installed runtime dependencies. */
 function dependencyFolders() {
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'));
   return Object.entries(packages)

@@ -1,14 +1,17 @@
-/** How often the line with what runs now is renewed: on a terminal, and in a file, where it is a new line each time. */
+/**
+ * How often to refresh the status line when the output is a terminal, and when it is a file. In a
+ * file, each refresh appends a line, so refreshes are much rarer.
+ */
 const TERMINAL_MS = 1000;
 const FILE_MS = 60_000;
 
-/** Prints the results of tasks, and which tasks run now. */
+/** Prints the results of tasks, and a status line with the tasks that are running. */
 export class Progress {
   #total;
   #done = 0;
   #out = process.stdout;
   #startedAt = performance.now();
-  /** When each running task began, by its name. */
+  /** The start time of each running task, keyed by name. */
   #running = new Map();
   #timer;
 
@@ -24,7 +27,7 @@ export class Progress {
     if (this.#out.isTTY) this.#showRunning();
   }
 
-  /** Prints the result of a task, and `lines` about it. */
+  /** Prints a task's result, followed by `lines`. */
   finish(name, isOk, lines) {
     const took = seconds(this.#running.get(name));
     this.#running.delete(name);
@@ -52,7 +55,7 @@ export class Progress {
     this.#out.write(this.#out.isTTY ? line.slice(0, this.#out.columns - 1) : `${line}\n`);
   }
 
-  /** Removes the line with what runs now. */
+  /** Erases the status line. */
   #clear() {
     if (this.#out.isTTY) this.#out.write('\r\u001b[K');
   }

@@ -1,6 +1,6 @@
 /**
- * `npm run release [-- --out FOLDER] [--node PROGRAM]`: makes all files of a release, and their checksums in SHA256SUMS. `--node` is
- * for scripts/deb.mjs.
+ * `npm run release [-- --out DIRECTORY] [--node PROGRAM]` builds all release artifacts, and writes
+ * their checksums to SHA256SUMS. `--node` is passed to scripts/deb.mjs.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 
 const root = join(import.meta.dirname, '..');
 
-/** Runs a program that prints the name of the file that it has made in its last line, and returns that name. */
+/** Runs a build command, and returns the file name that it prints on its last line. */
 function make(program: string, ...args: string[]): string {
   const said = execFileSync(program, args, {
     cwd: root,

@@ -1,6 +1,6 @@
 /**
- * Runs several test files in this process, one after another. Each file becomes a subtest, which is
- * what the file gets when it imports `t` from tap.
+ * Runs several test files in this process, one after another. Each file becomes a subtest, and
+ * receives that subtest when it imports `t` from tap.
  *
  * Usage, after the tests are compiled: node scripts/shared-process.mjs FILE...
  */
@@ -9,7 +9,8 @@ import { compiledPath, tapBundle } from './compile-tests.mjs';
 
 const FILE_TIMEOUT_MS = 300_000;
 
-// Some tests read a seed from the arguments, and tap names its temporary folders after them.
+// Remove the file names from `process.argv`. Otherwise some tests would read them as a random seed,
+// and tap would name its temporary directories after them.
 const files = process.argv.splice(2);
 const { t, setDefaultTest } = await import(pathToFileURL(tapBundle).href);
 

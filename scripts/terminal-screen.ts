@@ -1,4 +1,4 @@
-/** A part of a line in one style: the number of the terminal's style (1 bold, 2 dim, 31 red …), or 0. */
+/** A run of text in one style. `style` is an ANSI style code (1 bold, 2 dim, 31 red, …), or 0. */
 export interface Piece {
   readonly text: string;
   readonly style: number;
@@ -7,15 +7,15 @@ export interface Piece {
 export type Line = readonly Piece[];
 
 /**
- * The lines on a terminal after a program has written `output`. Knows what `dqlited demo` uses: the cursor goes up by whole lines, and
- * every line is written from its beginning.
+ * Returns the lines that a terminal shows after `output`. Supports only what `dqlited demo` needs:
+ * the cursor moves up by whole lines, and every line is written from its start.
  */
 export function screenAfter(output: string): Line[] {
   const lines: Piece[][] = [[]];
   let row = 0;
   let style = 0;
   let isAtBeginning = true;
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: control sequences are what it looks for
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern matches terminal control sequences
   const tokens = output.matchAll(/\u001b\[([?\d]*)(\w)|\n|[^\u001b\r\n]+/g);
   for (const [token, numbers, command] of tokens) {
     if (command === 'm') style = endsStyle(Number(numbers)) ? 0 : Number(numbers);
@@ -32,7 +32,7 @@ export function screenAfter(output: string): Line[] {
   return Array.from({ length: last + 1 }, (_, i) => lines[i] ?? []);
 }
 
-/** 22 ends bold and dim, 39 ends a colour. */
+/** 0 resets everything, 22 resets bold and dim, and 39 resets the colour. */
 function endsStyle(number: number): boolean {
   return [0, 22, 39].includes(number);
 }

@@ -1,10 +1,11 @@
 /**
- * `npm test`: sets up the checkout, checks types, lint and format, and runs the tests as test/plan.ts
- * says. Each file runs once. The output has a line for each task and the report of each failure, and
- * its last line is `N passed, N failed[, N skipped]`. test.log gets each report as soon as its task
- * ends, and finally what did not run and how long each task took.
+ * `npm test` sets up the checkout, checks types, lint and formatting, and runs the tests according
+ * to test/plan.ts. Each file runs once. The output has one line per task and a report for each
+ * failure, and ends with `N passed, N failed[, N skipped]`. Each task's report is appended to
+ * test.log as soon as the task finishes. The log ends with what was skipped and how long each task
+ * took.
  *
- * Arguments are test files or folders: `npm test -- test/raft/paper.test.ts test/storage`.
+ * Arguments are test files or directories: `npm test -- test/raft/paper.test.ts test/storage`.
  */
 import { spawn } from 'node:child_process';
 import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -17,7 +18,7 @@ import { setUpOrExit } from './setup.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** How many of the slowest tasks the end of a CI run lists. */
+/** The number of slowest tasks to list at the end of a CI run. */
 const SLOWEST_SHOWN = 20;
 const LOG_FILE = 'test.log';
 
@@ -25,7 +26,10 @@ const LOG_FILE = 'test.log';
 const inherited = process.env;
 const isCi = Boolean(inherited.CI);
 const isNightly = isCi && Boolean(inherited.NIGHTLY);
-/** Ends a file that hangs in a loop, where the timeout of its test cannot fire. */
+/**
+ * A test file is killed after this long, in case it is stuck in a loop where its own timeout cannot
+ * fire.
+ */
 const FILE_TIMEOUT_MS = (isNightly ? 240 : 20) * 60_000;
 /** The third-party tools that tests run must not send telemetry. */
 const noTelemetry = { DO_NOT_TRACK: '1', CHECKPOINT_DISABLE: '1' };
@@ -43,16 +47,17 @@ const checks = [
 ];
 
 const counts = { passed: 0, failed: 0, skipped: 0 };
-/** What the tests did not run, or ran only in part. */
+/** The tests that were skipped or shortened. */
 const leftOut = [];
 /** The names of the tasks that failed. */
 const failedTasks = [];
 /** How long each task took. */
 const times = [];
-/** The processes of the tasks that have not ended. */
+/** The child processes of unfinished tasks. */
 const running = new Set();
 
-// Each task has a session of its own (see `run`), which the signals of the terminal do not reach.
+// Each task runs in its own Unix session (see `run`) and so does not receive signals from the
+// terminal, such as Ctrl+C. Forward them.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   process.once(signal, () => {
     for (const child of running) signalGroup(child, signal);
@@ -61,10 +66,11 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 }
 
 await setUpOrExit();
-// The compiler is installed only after the set-up.
+// Imported dynamically, because the compiler is not installed until setup has run.
 const { compiledPath, compileTests } = await import('./compile-tests.mjs');
 await compileTests();
-// The set-up and the compiler do not count as part of the first task.
+// `childCpuSeconds` returns the CPU time used since its last call. Call it once now, so that setup
+// and compilation are not charged to the first task.
 childCpuSeconds();
 const plan = await import(pathToFileURL(compiledPath('test/plan.ts')).href);
 
@@ -91,10 +97,12 @@ function isFolder(path) {
   return statSync(resolve(root, path), { throwIfNoEntry: false })?.isDirectory() === true;
 }
 
-/** The files below `folder` that belong to this run. A file that is left out counts as one skip. */
+/**
+ * Returns the files under `folder` that belong to this run. Each omitted file counts as one skip.
+ */
 function plannedFiles(folder) {
   const all = readdirSync(join(root, folder), { recursive: true })
-    // Packages that tests have installed may bring tests of their own.
+    // Skip node_modules, because the packages that tests install may contain tests of their own.
     .filter((path) => path.endsWith('.test.ts') && !path.includes('node_modules'))
     .map((path) => join(folder, path))
     .sort();
@@ -105,12 +113,18 @@ function plannedFiles(folder) {
   return all.filter((file) => !omitted.includes(file));
 }
 
-/** Whether the file has a test or an amount for the nightly run: see test/support/settings.ts. */
+/**
+ * Reports whether a file has a nightly-only test or a nightly setting (see
+ * test/support/settings.ts).
+ */
 function hasNightlyPart(file) {
   return /\bnightly(Only\b|: \d)/.test(readFileSync(join(root, file), 'utf8'));
 }
 
-/** Makes one task for each folder whose files share a process, and one for each other file. */
+/**
+ * Groups test files into tasks. In some directories, all test files run in one shared process, so
+ * each such directory is one task. Every other file is a task of its own.
+ */
 function tasksFor(files) {
   const folders = new Set(files.map(plan.sharedFolder).filter((folder) => folder !== undefined));
   const shared = [...folders].map((folder) => {
@@ -125,7 +139,8 @@ function fileTask(file) {
 }
 
 function testTask(name, args) {
-  // Node parses these certificates at each start, which doubles the time that a process needs to start.
+  // Unset NODE_EXTRA_CA_CERTS unless the test downloads something. Node parses those certificates
+  // on every start, which doubles a process's startup time.
   const certificates = plan.downloads(name) ? {} : { NODE_EXTRA_CA_CERTS: undefined };
   return { name, isTest: true, args: ['--enable-source-maps', ...args], environment: certificates };
 }
@@ -168,18 +183,18 @@ function printSummary() {
   progress.print(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
 }
 
-/** Counts a check, and returns what to print of its output. */
+/** Records a check's result, and returns the lines of its output to print. */
 function countCheck(code, lines) {
   counts[code === 0 ? 'passed' : 'failed'] += 1;
   return code === 0 ? [] : lines;
 }
 
-/** Counts the tests of a file from its report (TAP version 14), and returns what to print of the report. */
+/** Records the results in a file's report (TAP version 14), and returns the lines to print. */
 function countTests(name, code, lines) {
-  // "# { total: 9, pass: 7, fail: 1, skip: 1 }"
+  // The line looks like "# { total: 9, pass: 7, fail: 1, skip: 1 }".
   const totals = lines.findLast((line) => line.startsWith('# {')) ?? '';
   const of = (outcome) => Number(new RegExp(`\\b${outcome}: (\\d+)`).exec(totals)?.[1] ?? 0);
-  // A test that is left to be written counts as failed.
+  // A test that is marked `todo` (not yet written) counts as a failure.
   const failed = of('fail') + of('todo');
   const hasCrashed = code !== 0 && failed === 0;
   const skips = lines.flatMap(skipIn);
@@ -190,7 +205,8 @@ function countTests(name, code, lines) {
   counts.passed += of('pass');
   counts.failed += (hasCrashed || isSilent ? 1 : failed) + forbidden.length;
   counts.skipped += skips.length - forbidden.length;
-  // The comments are those of test/support/settings.ts.
+  // Collect the `# shortened:` comments, with which test/support/settings.ts reports that a test
+  // ran in a reduced form.
   const shortened = lines.flatMap((line) => /^\s*# shortened: (.*)$/.exec(line)?.[1] ?? []);
   const notRun = [...skips.map(({ test, reason }) => `${test}: ${reason}`), ...shortened];
   leftOut.push(...notRun.map((what) => `  ${name}: ${what}`));
@@ -204,20 +220,25 @@ function countTests(name, code, lines) {
   ];
 }
 
-/** The skip that a line of a report tells of, in a list of one or none. A plan without tests skips all of them. */
+/**
+ * Parses a SKIP directive in a report line, and returns a list of zero or one skips. An empty plan
+ * (`1..0`) skips the whole file.
+ */
 function skipIn(line) {
   const found = /^\s*(?:ok \d+(?: - (.*?))?|1\.\.0) # SKIP ?(.*)$/.exec(line);
   return found === null ? [] : [{ test: found[1] ?? 'all tests', reason: found[2] }];
 }
 
-/** The lines of a report without those of tests that passed. */
+/** Filters a report down to the lines about failures. */
 function failures(lines) {
   return lines.filter((line) => !/^\s*(ok \d+|TAP version|1\.\.\d+|# (Subtest|time)|$)/.test(line));
 }
 
 /**
- * Runs a script with Node, and returns its exit code and the lines of its output. The script gets a session of its own, because Linux
- * divides the processors among sessions first. Otherwise one busy test file starves the threads of low priority in another one's servers.
+ * Runs a script with Node, and returns its exit code and output lines. The script runs in its own
+ * Unix session, because Linux divides CPU time evenly among sessions before it considers thread
+ * priorities. If all test files shared a session, one busy file would starve the low-priority
+ * threads of another file's servers.
  */
 function run(args, environment) {
   const env = { ...inherited, ...noTelemetry, ...environment, TAP_TIMEOUT: '300' };
@@ -232,7 +253,8 @@ function run(args, environment) {
   let cpuSeconds = 0;
   child.on('exit', () => {
     cpuSeconds = childCpuSeconds();
-    // Servers that a failed file leaves behind would take ports and CPU time from the next files.
+    // Kill any servers that a failed file left behind, which would take ports and CPU time from
+    // later files.
     signalGroup(child, 'SIGKILL');
   });
   return new Promise((resolve) => {
@@ -244,11 +266,11 @@ function run(args, environment) {
   });
 }
 
-/** Sends a signal to a script and to the processes that it has started. */
+/** Sends a signal to a script's whole process group. */
 function signalGroup(child, signal) {
   try {
     process.kill(-child.pid, signal);
   } catch {
-    // The script and its processes have ended already.
+    // The process group has already exited.
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Makes the declarations of the packages: one file for each module that programs import. The modules are those of
- * tsconfig.types.json.
+ * Generates the packages' type declarations, with one file per public module. The modules are
+ * listed in tsconfig.types.json.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,10 @@ import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** What programs import. The package `dqlited` exports all but the last, by these names. */
+/**
+ * The entry point of each public module. The `dqlited` package exports `client`, `server` and
+ * `testing` under these names, whereas `kysely` is a separate package.
+ */
 const modules = {
   client: 'packages/client/src/index',
   server: 'src/embedded/index',
@@ -18,7 +21,7 @@ const modules = {
   kysely: 'packages/kysely/src/index',
 };
 
-/** The text of the declarations of each module in `modules`, by its name. */
+/** Returns the declarations of each module in `modules`, keyed by name. */
 export function declarations() {
   const folder = mkdtempSync(join(tmpdir(), 'dqlited-types-'));
   try {
@@ -35,8 +38,9 @@ export function declarations() {
 }
 
 /**
- * The text of a declaration file, after the declarations of all files that it needs. Other modules are imported, so that a class
- * stays the same class.
+ * Bundles a declaration file with the declarations that it depends on. Other public modules are
+ * imported rather than inlined, because TypeScript would treat an inlined copy of a class as a
+ * different type.
  */
 function joined(index, names) {
   const texts = new Map();
@@ -70,7 +74,7 @@ function joined(index, names) {
   ].join('\n');
 }
 
-/** Writes the declarations of the package `dqlited` into dist/types/. */
+/** Writes the declarations of the `dqlited` package to dist/types/. */
 export function writeDeclarations() {
   const folder = join(root, 'dist/types');
   mkdirSync(folder, { recursive: true });

@@ -1,5 +1,5 @@
 /**
- * Lets Node load TypeScript files in worker threads too. `--import=tsx` does so only in the main
+ * Registers the TypeScript loader in worker threads too. `--import=tsx` covers only the main
  * thread.
  */
 import { register } from 'tsx/esm/api';

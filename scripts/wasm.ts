@@ -1,5 +1,5 @@
-// Translates the .wat files of src/sql/engines into bytes that the program holds: `npm run wasm`. A test does the same, and
-// compares.
+// `npm run wasm` assembles the .wat files in src/sql/engines into bytes that are embedded in the
+// source. A test checks that the result is up to date.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -7,10 +7,10 @@ import loadWabt from 'wabt';
 
 const folder = join(import.meta.dirname, '../src/sql/engines');
 
-/** Where the bytes are. */
+/** The generated source file. */
 export const bytesFile = join(folder, 'small-modules-bytes.ts');
 
-/** What that file should hold. */
+/** Returns the expected contents of `bytesFile`. */
 export async function printedModules(): Promise<string> {
   const wabt = await loadWabt();
   const files = readdirSync(folder).filter((file) => file.endsWith('.wat'));
@@ -28,7 +28,7 @@ ${lines.join('')}} as const;
 `;
 }
 
-/** 'row-packer.wat' is `rowPacker`. */
+/** Converts a file name such as `row-packer.wat` to `rowPacker`. */
 function nameOf(file: string): string {
   return file.replace('.wat', '').replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 }

@@ -8,10 +8,13 @@ const TOP = 84;
 const BAR = 13;
 const GAP = 12;
 const BOTTOM = 30;
-/** Readable on white for people who see colours differently. */
+/** A colour-blind-friendly palette for a white background. */
 const colours = ['#8a6bb1', '#d1885a', '#4a86c5', '#5a9e6f'];
 
-/** A bar for each other server: how many times better the first server is. The scale is logarithmic. @returns an SVG document */
+/**
+ * Returns an SVG bar chart of the factor by which dqlited (the first of `results.servers`)
+ * outperforms each other server, on a logarithmic scale.
+ */
 export function pictureOf(results: Results): string {
   const [ours = '', ...others] = results.servers;
   const groups = questions.flatMap((question) => {

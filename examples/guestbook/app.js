@@ -1,4 +1,5 @@
-// A guest book that brings its own database. Start it three times, and it is a cluster: any one of the three may be killed.
+// A guest book with an embedded database. Start three instances to form a cluster that survives the
+// loss of any one.
 import { createServer } from 'node:http';
 import { sql } from 'dqlited';
 import { startServer } from 'dqlited/server';
@@ -12,7 +13,7 @@ const server = await startServer({
   address: cluster[number - 1],
   cluster,
   dataDir: process.env.DATA ?? `data/${number}`,
-  // The three run on one machine, so a lost leader is noticed sooner than with the default.
+  // All three run on one machine, so a failed leader can be detected sooner than by default.
   networkLatency: 50,
 });
 server.on('leader', (address) => console.log(`leader: ${address ?? 'none'}`));
@@ -66,7 +67,8 @@ const web = createServer(async (request, response) => {
 });
 web.listen(port, () => console.log(`http://localhost:${port}`));
 
-// The signals belong to the application. It finishes its own work first, then it stops the server.
+// The application handles signals itself. It finishes its own work first, and then stops the
+// server.
 for (const signal of ['SIGINT', 'SIGTERM']) {
   process.once(signal, () => {
     web.close(async () => {

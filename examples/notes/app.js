@@ -1,4 +1,4 @@
-// A page with notes. Kill servers of the database while you use it.
+// A simple notes app. Try killing database servers while you use it.
 import { createServer } from 'node:http';
 import { desc } from 'drizzle-orm';
 import { database, notes, safely } from './database.js';
@@ -7,7 +7,7 @@ const port = Number(process.env.PORT ?? 3000);
 
 async function addNote(form) {
   const note = { id: form.get('id'), text: form.get('text'), at: new Date() };
-  // A note that is there already came with the first attempt.
+  // If the note already exists, an earlier attempt inserted it, so retrying is safe.
   await safely(() => database.insert(notes).values(note).onConflictDoNothing());
 }
 

@@ -1,4 +1,4 @@
-// The database of the application: three servers, of which any one may die.
+// The application's database: a three-server cluster that survives the loss of any one server.
 import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/libsql';
 import { integer, sqliteTable, text } from 'drizzle-orm/sqlite-core';
@@ -19,7 +19,8 @@ async function fetchFromAny(request) {
       });
     } catch (error) {
       present = (present + 1) % servers.length;
-      // Without a connection nothing was sent. After any other error the server may have executed the request.
+      // A refused connection means that nothing was sent. After any other error, the server may
+      // have executed the request.
       if (error.cause?.code !== 'ECONNREFUSED' || attempt >= servers.length) throw error;
     }
   }

@@ -1,9 +1,9 @@
-// Starts a cluster of three servers on this machine, with their data in ./data.
+// Starts a local three-server cluster, with its data in ./data.
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-// Outside of a checkout, `npm run` finds the installed program.
+// Outside a checkout, `npm run` puts the installed executable on the PATH.
 const ofCheckout = fileURLToPath(new URL('../../bin/dqlited', import.meta.url));
 const program = existsSync(ofCheckout) ? ofCheckout : 'dqlited';
 const servers = (process.env.SERVERS ?? '127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003').split(',');
@@ -18,7 +18,7 @@ for (const [at, address] of servers.entries()) {
     process.exit(1);
   });
   server.on('exit', () => console.log(`${address} has ended`));
-  // The next server joins the cluster, so this one has to be ready.
+  // Wait until this server is ready, so that the next one can join its cluster.
   await new Promise((ready) => server.stdout.once('data', ready));
   console.log(`${address} is ready. To kill it: kill -9 ${server.pid}`);
 }

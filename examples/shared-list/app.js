@@ -1,4 +1,5 @@
-// A list that all browsers share. Nothing here tells them of a write: the live query does, also when another program has written.
+// A list shared by all browsers. The app has no code to broadcast writes. The live query delivers
+// them, including writes from other programs.
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
@@ -8,7 +9,7 @@ const servers = (process.env.SERVERS ?? '127.0.0.1:9001,127.0.0.1:9002,127.0.0.1
 const port = Number(process.env.PORT ?? 3000);
 const page = readFileSync(new URL('index.html', import.meta.url));
 
-// With `exactlyOnce` a write also succeeds when the leader dies in the middle of it.
+// With `exactlyOnce`, a write succeeds even if the leader dies while it is in flight.
 const database = await connect({ servers, database: 'list', exactlyOnce: true });
 await database.exec(`CREATE TABLE IF NOT EXISTS items (
   id INTEGER PRIMARY KEY AUTOINCREMENT,
@@ -16,19 +17,23 @@ await database.exec(`CREATE TABLE IF NOT EXISTS items (
   done INTEGER NOT NULL DEFAULT 0
 )`);
 
-/** Sends the list to one browser, and again whenever it has changed. The servers run equal queries once. */
+/**
+ * Streams the list to one browser, and resends it whenever it changes. The servers run identical
+ * queries only once.
+ */
 async function sendItems(response) {
   const left = new AbortController();
   response.on('close', () => left.abort());
   response.writeHead(200, { 'content-type': 'text/event-stream' });
   const query = sql`SELECT id, text, done FROM items ORDER BY id DESC LIMIT 500`;
   for await (const items of database.live(query, [], { signal: left.signal })) {
-    // While a slow browser reads, the loop skips results. The last one always comes.
+    // Wait for a slow browser. Intermediate results are then skipped, but the latest always
+    // arrives.
     await new Promise((sent) => response.write(`data: ${JSON.stringify(items)}\n\n`, sent));
   }
 }
 
-/** What a browser may change. */
+/** The changes that a browser may request. */
 const changes = new Map([
   ['/add', ({ text }) => sql`INSERT INTO items (text) VALUES (${String(text ?? '')})`],
   [
@@ -43,7 +48,8 @@ async function answer(request, response) {
   if (url === '/') return response.writeHead(200, { 'content-type': 'text/html' }).end(page);
   if (url === '/items') return sendItems(response);
   if (method !== 'POST' || !changes.has(url)) return response.writeHead(404).end();
-  // The pages of others cannot send this type.
+  // Requiring JSON prevents cross-site requests, because other origins cannot send this content
+  // type.
   const isJson = headers['content-type'] === 'application/json';
   if (!isJson || !(headers['content-length'] < 4096)) return response.writeHead(400).end();
   await database.exec(changes.get(url)((await json(request)) ?? {}));
@@ -53,7 +59,7 @@ async function answer(request, response) {
 createServer((request, response) => {
   answer(request, response).catch((error) => {
     if (error.code !== 'aborted') console.error(error.message);
-    // A browser whose list has ended connects again by itself.
+    // The browser reconnects automatically when its event stream ends.
     if (response.headersSent) response.end();
     else
       response

@@ -1,4 +1,5 @@
-// Starts a cluster of three servers on this machine, with their data in ./data. `npm run` finds the program dqlited.
+// Starts a local three-server cluster, with its data in ./data. `npm run` puts the dqlited
+// executable on the PATH.
 import { spawn } from 'node:child_process';
 
 const cluster = process.env.SERVERS ?? '127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003';

@@ -1,4 +1,4 @@
-/** Builds the package: `dist/index.js` and its types. */
+/** Builds the package: `dist/index.js` and its type declarations. */
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

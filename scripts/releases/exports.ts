@@ -1,8 +1,11 @@
-/** Lists the values and types that modules export, and their public members. TypeScript 7 has no interface for programs, so 6 reads them. */
+/**
+ * Lists the values and types that modules export, with their public members. This uses TypeScript
+ * 6, because version 7 has no compiler API.
+ */
 import { join } from 'node:path';
 import ts from '@typescript/typescript6';
 
-/** `modules` has the path of each module's source below `root`, by the name with which programs import the module. */
+/** `modules` maps each module's import name to its source path, relative to `root`. */
 export function* exportLines(
   root: string,
   modules: Readonly<Record<string, string>>,
@@ -51,7 +54,7 @@ function* memberLines(checker: ts.TypeChecker, type: ts.Type, owner: string): Ge
   }
 }
 
-/** Members that a class inherits from Node.js or from the language are not ours. */
+/** Excludes private and internal members, and those inherited from Node.js or the language. */
 function isPublic(declaration: ts.Declaration): boolean {
   const modifiers = ts.getCombinedModifierFlags(declaration);
   return (

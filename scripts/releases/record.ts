@@ -1,4 +1,7 @@
-/** `npm run record-release`: adds what the present commit stores and offers to test/fixtures/releases/, where later releases are held to it. */
+/**
+ * `npm run record-release` records the current commit's stored formats and public interface in
+ * test/fixtures/releases/. Later releases are tested for compatibility against them.
+ */
 import { execFileSync } from 'node:child_process';
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +27,7 @@ if (earlier !== undefined) {
 }
 if (git('status', '--porcelain') !== '') refuse('a release is a commit: commit the changes first');
 
-// A failure leaves no half of a release among the fixtures.
+// Record into a temporary directory, so that a failure leaves no partial fixtures.
 const fresh = directoryUntilExit();
 await recordStoredData(program, fresh);
 writeFileSync(join(fresh, 'surface.txt'), `${surface().join('\n')}\n`);

@@ -1,6 +1,7 @@
 /**
- * Lets a release store data in each of its ways, and packs the results as fixtures. test/fixtures/releases/README.md says what a
- * fixture holds. The expected rows come from the program `sqlite3`, which runs the same statements.
+ * Makes a release write data in each of its storage formats, and packs the results as fixtures.
+ * test/fixtures/releases/README.md describes their contents. The expected rows come from running
+ * the same statements in `sqlite3`.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
@@ -11,22 +12,27 @@ import { directoryUntilExit, startDaemon } from '../../test/support/daemon.ts';
 import { outside } from '../../test/support/outside.ts';
 import { until } from '../../test/support/until.ts';
 
-/** A data directory knows the address of its server. No other test has this port. */
+/** A data directory records its server's address, so the port is fixed. No other test uses it. */
 export const fixturePort = 21450;
 const address = `127.0.0.1:${fixturePort}`;
 
 interface Kind {
   readonly flags?: readonly string[];
-  /** The server gets SIGKILL, and leaves its open segments. */
+  /**
+   * Whether the server is killed with SIGKILL instead of being shut down cleanly. The fixture then
+   * contains log segments that were still open for writing.
+   */
   readonly isKilled?: boolean;
-  /** The server has written a file with such a name before it ends. */
+  /**
+   * If set, the server is stopped only after it has written a file whose name matches this pattern.
+   */
   readonly file?: RegExp;
   readonly archive?: 'plain' | 'encrypted';
 }
 
 const oftenSnapshots = ['--snapshot-threshold', '8', '--snapshot-trailing', '16'];
 
-/** A new format of stored data gets a row here. */
+/** The kinds of fixture to record. Add an entry for each new storage format. */
 const kinds: Readonly<Record<string, Kind>> = {
   'data-clean': {},
   'data-killed': { isKilled: true },
@@ -54,7 +60,10 @@ const queries = [
   'SELECT user_version AS x FROM pragma_user_version',
 ];
 
-/** Writes a fixture of each kind into `folder`, or of those in `names`. `program` is the `dqlited` of the release. */
+/**
+ * Writes a fixture for each kind in `names` (by default, all kinds) to `folder`. `program` is the
+ * release's `dqlited` executable.
+ */
 export async function recordStoredData(
   program: string,
   folder: string,
@@ -88,7 +97,9 @@ async function record(program: string, kind: Kind, content: string): Promise<voi
   write(schema + changes(1));
   if (archive !== undefined) {
     writeFileSync(join(content, 'expected-at'), expected(native));
-    // The moment has whole seconds, and lies between the two groups of writes.
+    // Record a point in time that separates the earlier writes from the later ones. The timestamp
+    // is truncated to whole seconds, so first wait more than a second, or it could fall before the
+    // end of the earlier writes.
     await sleep(1500);
     writeFileSync(join(content, 'at'), `${new Date().toISOString().slice(0, 19)}Z\n`);
     await sleep(500);
@@ -114,7 +125,7 @@ function archiveFlags({ archive }: Kind, content: string): string[] {
   return [...flags, '--backup-key-file', join(content, 'key')];
 }
 
-/** Transactions with values of each type, rows of more than one page, and pages that become free. */
+/** Returns transactions that cover every value type, rows larger than a page, and freed pages. */
 function changes(firstId: number): string {
   const inserts = Array.from({ length: 20 }, (_, at) => {
     const id = firstId + at;

@@ -1,4 +1,8 @@
-/** Lists what this checkout offers to programs and operators, one line for each thing. A later release must have every line. */
+/**
+ * Lists this checkout's public interface for programs and operators, such as flags and metrics,
+ * with one item per line. For backward compatibility, the list of every later release must still
+ * contain each of these lines.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
@@ -13,7 +17,7 @@ import { exportLines } from './exports.ts';
 
 const root = join(import.meta.dirname, '../..');
 
-/** The source of each module that programs import. */
+/** The source file of each public module. */
 const modules = {
   '@dqlited/client': 'packages/client/src/index.ts',
   '@dqlited/kysely': 'packages/kysely/src/index.ts',
@@ -22,12 +26,12 @@ const modules = {
   'dqlited/testing': 'src/testing/index.ts',
 };
 
-/** Every route of the HTTP server. */
+/** Returns all routes of the HTTP server. */
 export function allRoutes(): readonly Route[] {
   return routeTable(anyServer(), '').routes;
 }
 
-/** The lines, sorted. Each begins with the kind of the thing, such as `flag` or `metric`. */
+/** Returns the sorted lines. Each starts with the kind of item, such as `flag` or `metric`. */
 export function surface(): string[] {
   const stream = new PassThrough();
   const program = createProgram({ in: stream, out: stream, err: stream, environment: {} }, '0');
@@ -57,7 +61,10 @@ function* commandLines(command: Command, name: string): Generator<string> {
   for (const inner of command.commands) yield* commandLines(inner, `${name} ${inner.name()}`);
 }
 
-/** The variables that are in no table, because one place reads each. */
+/**
+ * Finds the environment variables that the source reads directly, and that therefore appear in no
+ * settings table.
+ */
 function variablesInSources(): string[] {
   const sources = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
@@ -71,7 +78,10 @@ function variablesInSources(): string[] {
   });
 }
 
-/** Stands for each part of a server. The table of routes only hands the parts to constructors. */
+/**
+ * Returns a stub that stands in for any of a server's components. That is enough to list the
+ * routes, because building the route table only passes the components to constructors.
+ */
 function anyServer(): ServerView {
   const any: unknown = new Proxy(() => {}, {
     get: (_, key) => (key === Symbol.toPrimitive ? () => 1 : any),

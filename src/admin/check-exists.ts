@@ -2,8 +2,9 @@ import { SettingsUnknown } from './database-settings.ts';
 import type { Databases } from './databases.ts';
 
 /**
- * In SQL, a database that does not exist looks like an empty one, so an export has to ask the
- * leader. C servers and old releases cannot be asked, and are given the benefit of the doubt.
+ * Asks the leader whether a database exists. An export needs this because SQL cannot distinguish a
+ * missing database from an empty one. If the leader does not support the request (it runs C dqlite
+ * or an old release of dqlited), the database is assumed to exist.
  * @throws NoSuchDatabase
  */
 export async function checkExists(databases: Databases, name: string): Promise<void> {

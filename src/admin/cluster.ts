@@ -10,32 +10,33 @@ import type { Request } from '../protocol/requests.ts';
 import type { MemberLog, Response, ResponseOf } from '../protocol/responses.ts';
 import { clientRoleNumber } from '../protocol/roles.ts';
 
-/** One server of the cluster. */
+/** A server in the cluster's configuration. */
 export type Member = ResponseOf<'servers'>['servers'][number];
 
-/** The failure domain and the weight of a server. */
+/** A server's failure domain and weight. */
 export type Description = ResponseOf<'metadata'>;
 
 /**
- * Asks the leader of a cluster about the members, and changes them. A call searches for the leader until its signal is aborted,
- * or until every server has refused the connection for REFUSED_FOR_MS. It sends its request only once.
+ * Lists and changes the members of a cluster through its leader. Each call searches for the leader
+ * until its signal is aborted, or until all servers have been refusing connections for
+ * `REFUSED_FOR_MS`. The request itself is never retried.
  */
 export class Cluster {
   readonly #servers: ServerList;
 
-  /** @param dial connects to the servers. In plain text by default */
+  /** @param dial connects to a server. The default does not use TLS */
   constructor(servers: readonly string[], dial: Dial = connectTo) {
     this.#servers = new ServerList(servers, dial);
   }
 
-  /** The address of the leader. Waits until there is one. */
+  /** Waits until the cluster has a leader, and returns its address. */
   async leader(signal?: AbortSignal): Promise<string> {
     const connection = await connectToLeader(this.#servers, signal, REFUSED_FOR_MS);
     connection.close();
     return connection.address;
   }
 
-  /** The leader and the members, in the order in which they were added. */
+  /** Returns the leader, and the members in the order in which they were added. */
   async members(signal?: AbortSignal): Promise<{ leader: string; members: readonly Member[] }> {
     const { address, answer } = await this.#askLeader(
       { kind: 'cluster', format: 1n },
@@ -45,7 +46,10 @@ export class Cluster {
     return { leader: address, members: answer.servers };
   }
 
-  /** How far the log of each voter and standby is. Empty when the leader is a C server, which does not know this request. */
+  /**
+   * Returns the replication progress of each voter and standby. The list is empty if the leader is
+   * a C server, which does not support this request.
+   */
   async logs(signal?: AbortSignal): Promise<readonly MemberLog[]> {
     try {
       const { answer } = await this.#askLeader({ kind: 'logs', format: 1n }, 'logs', signal);
@@ -57,8 +61,9 @@ export class Cluster {
   }
 
   /**
-   * Makes the server that calls this a member. It must answer at `address` already. It takes the place of a member that has lost its
-   * data and had the same address. A C server as the leader only adds it.
+   * Adds the calling server, which must already be serving at `address`, to the cluster. If a
+   * member with the same address has lost its data, the calling server replaces that member. If the
+   * leader runs C dqlite, which has no join request, this falls back to a plain `add`.
    */
   async join(id: bigint, address: string, signal?: AbortSignal): Promise<void> {
     try {
@@ -75,8 +80,9 @@ export class Cluster {
   }
 
   /**
-   * Changes the role of a member. Resolves when the change is committed. Before that a new voter gets the log of the leader.
-   * @param force make the change even if the cluster has too few voters afterwards to commit anything
+   * Changes a member's role, and resolves once the change is committed. A new voter first catches
+   * up with the leader's log.
+   * @param force apply the change even if it leaves too few voters for a quorum
    */
   async assign(id: bigint, role: Role, signal?: AbortSignal, force = false): Promise<void> {
     const fields = { id, role: BigInt(clientRoleNumber(role)) };
@@ -88,12 +94,18 @@ export class Cluster {
     );
   }
 
-  /** Removes a member. Resolves when the change is committed. @param force see `assign` */
+  /**
+   * Removes a member, and resolves once the change is committed.
+   * @param force see `assign`
+   */
   async remove(id: bigint, signal?: AbortSignal, force = false): Promise<void> {
     await this.#change({ kind: 'remove', id }, { kind: 'forceRemove', id }, force, signal);
   }
 
-  /** Makes the member with this id the leader. With the id 0 the present leader chooses its successor. */
+  /**
+   * Transfers leadership to the given member. If `id` is 0, the current leader chooses its
+   * successor.
+   */
   async transfer(id: bigint, signal?: AbortSignal): Promise<void> {
     await this.#askLeader({ kind: 'transfer', id }, 'empty', signal);
   }
@@ -108,7 +120,8 @@ export class Cluster {
       await this.#askLeader(force ? forced : plain, 'empty', signal);
     } catch (error) {
       if (!force || !isUnknownRequest(error)) throw error;
-      // A C server does not know the forced request. It makes such a change without it.
+      // C dqlite has no forced variant of the request, so fall back to the plain one, which it
+      // accepts even if the change endangers the quorum.
       await this.#askLeader(plain, 'empty', signal);
     }
   }
@@ -127,7 +140,11 @@ export class Cluster {
   }
 }
 
-/** Whether a C server or an older dqlited has sent this error. It refuses the schema of the request, or ignores it and sends another answer. */
+/**
+ * Reports whether the error means that the server (a C server or an older dqlited) does not support
+ * the request. Such a server either rejects the request's schema version, or ignores it and sends a
+ * different type of response.
+ */
 export function isUnknownRequest(error: unknown): boolean {
   if (!(error instanceof ClientError)) return false;
   return error.wire === errorTable.unrecognizedSchema.wire || error.code === 'protocol';
@@ -142,7 +159,7 @@ export function describeServer(
   return askServer(address, { kind: 'describe', format: 0n }, 'metadata', signal, dial);
 }
 
-/** Sets the weight of one server, until it restarts. */
+/** Sets a server's weight. The value lasts until the server restarts. */
 export async function setWeight(
   address: string,
   weight: bigint,
@@ -152,7 +169,10 @@ export async function setWeight(
   await askServer(address, { kind: 'weight', weight }, 'empty', signal, dial);
 }
 
-/** Asks one server who it is. Only dqlited answers this. @param proposal the cluster that this server wants to found */
+/**
+ * Asks a server for its identity and state. C dqlite does not support this request.
+ * @param proposal during bootstrap, the new cluster that the caller proposes to create
+ */
 export async function reportOf(
   address: string,
   proposal?: Founding,
@@ -164,7 +184,9 @@ export async function reportOf(
   return readReport((await askServer(address, request, 'report', signal, dial)).report);
 }
 
-/** Asks one server for a page of a database. Undefined: it does not have it. */
+/**
+ * Fetches a database page from a server. Returns undefined if the server does not have the page.
+ */
 export async function pageOf(
   address: string,
   { database: filename, number }: { readonly database: string; readonly number: number },
@@ -176,7 +198,7 @@ export async function pageOf(
   return content.length === 0 ? undefined : content;
 }
 
-/** Asks one server which server leads. Undefined when it does not know a leader. */
+/** Asks a server for the current leader. Returns undefined if the server knows of none. */
 export async function leaderKnownBy(
   address: string,
   signal?: AbortSignal,
@@ -186,7 +208,7 @@ export async function leaderKnownBy(
   return leader.id === 0n ? undefined : { id: leader.id, address: leader.address };
 }
 
-/** Asks one server for the members. Its list may be older than that of the leader. */
+/** Asks a server for its list of members, which may lag behind the leader's. */
 export async function membersKnownBy(
   address: string,
   signal?: AbortSignal,
@@ -196,7 +218,10 @@ export async function membersKnownBy(
   return answer.servers;
 }
 
-/** Answers about a server and its cluster are short. A longer answer closes the connection, so that it takes no memory. */
+/**
+ * Responses about a server and its cluster are small. To bound memory use, a larger response closes
+ * the connection.
+ */
 const MAX_ANSWER_BYTES = 1024 * 1024;
 
 async function askServer<K extends Response['kind']>(

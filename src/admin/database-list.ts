@@ -2,19 +2,28 @@ import { Connection } from '../../packages/client/src/connection.ts';
 import type { Dial } from '../../packages/client/src/socket.ts';
 import { textOfName } from '../protocol/kinds.ts';
 
-/** A database, as a server lists it. */
+/** An entry in a server's list of databases. */
 export interface ListedDatabase {
   readonly name: string;
-  /** The name with one character for each byte. Only this form is exact when the name is no UTF-8. */
+  /**
+   * The name decoded as Latin-1. Unlike `name`, this is lossless even if the name is not valid
+   * UTF-8.
+   */
   readonly exactName: string;
   readonly sizeBytes: number;
-  /** Milliseconds since 1970. Undefined: nothing was written since the server has started. */
+  /**
+   * The time of the last write, in Unix milliseconds, or undefined if there has been none since the
+   * server started.
+   */
   readonly writtenMs: number | undefined;
-  /** Undefined: the server is of an older release, which does not count them. */
+  /** The number of tables, or undefined if the server's release is too old to report it. */
   readonly tables: number | undefined;
 }
 
-/** The databases that the server at `address` has, by name. It need not be the leader. */
+/**
+ * Lists the databases on the server at `address`, sorted by name. The server need not be the
+ * leader.
+ */
 export async function listDatabases(
   address: string,
   signal: AbortSignal | undefined,

@@ -7,19 +7,25 @@ import { textOfName } from '../protocol/kinds.ts';
 import { decodeResponse, type Response, responseTable } from '../protocol/responses.ts';
 import { wordBytes } from '../protocol/words.ts';
 
-/** Only answers with files are longer. */
+/** The size limit for all responses except those that carry files. */
 const MAX_ANSWER_BYTES = 64 * 1024;
-/** The name of a file is the name of a database, which has 504 bytes at most, with or without `-wal`. */
+/**
+ * The size limit for the name of a file in a dump. It leaves ample room for the longest valid name,
+ * which is a database name of 504 bytes plus a `-wal` suffix.
+ */
 const MAX_NAME_BYTES = 1024;
 
-/** A file of a dump. `chunks` returns its bytes as they arrive. */
+/** One file in a dump. `chunks` yields its bytes as they arrive. */
 export interface DumpedFile {
   readonly name: string;
   readonly sizeBytes: number;
   readonly chunks: AsyncIterable<Buffer>;
 }
 
-/** Reads answers from a socket. An answer with files may be too long for the memory, so it is read in parts. */
+/**
+ * Reads responses from a socket. A response that carries files may not fit in memory, so it is
+ * streamed.
+ */
 export class DumpInput {
   readonly #chunks: AsyncIterator<Buffer>;
   readonly #address: string;
@@ -31,8 +37,8 @@ export class DumpInput {
   }
 
   /**
-   * Reads an answer, or only the header of an answer with files. Returns its kind.
-   * @throws ClientError with the code of a FAILURE
+   * Reads a response and returns its kind. If the response carries files, only its header is read.
+   * @throws ClientError with the error code of a FAILURE response
    */
   async answer(): Promise<Response['kind']> {
     const header = await this.#take(wordBytes);
@@ -47,7 +53,7 @@ export class DumpInput {
     return answer.kind;
   }
 
-  /** The name and the size of the next file. */
+  /** Reads the next file's name and size, and leaves its contents to be streamed. */
   async file(): Promise<DumpedFile> {
     const name = textOfName((await this.#text()).toString('latin1'));
     const sizeBytes = Number(await this.word());
@@ -66,7 +72,7 @@ export class DumpInput {
     return (await this.#take(wordBytes)).readBigUInt64LE(0);
   }
 
-  /** The bytes of a text, without the zero at its end. */
+  /** Reads a NUL-terminated string, and returns its bytes without the terminator. */
   async #text(): Promise<Buffer> {
     let text = Buffer.alloc(0);
     while (!text.includes(0)) {
@@ -101,7 +107,8 @@ export class DumpInput {
       const { value, done } = await this.#chunks.next();
       if (done !== true) return value;
     } catch (error) {
-      // When the signal is aborted, it destroys the socket with a ClientError.
+      // When the caller aborts the operation, the socket is destroyed with a ClientError. Rethrow
+      // that error unchanged, and wrap any other as a connection error.
       throw error instanceof ClientError ? error : connectionError(this.#address, error as Error);
     }
     throw new ClientError('connection', `${this.#address} closed the connection`);

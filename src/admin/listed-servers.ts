@@ -2,14 +2,21 @@ import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { parseAddress } from '../base/address.ts';
 
-/** The servers that --cluster names at present. */
+/** The servers that --cluster currently resolves to. */
 export interface ListedServers {
   readonly entries: readonly string[];
-  /** The list is one name that leads to all servers. How many there will be is not known. */
+  /**
+   * Whether --cluster is a single DNS name that stands for all servers. If so, the final size of
+   * the cluster is unknown, because the name may not resolve to all of them yet.
+   */
   readonly isOneName: boolean;
 }
 
-/** Resolves --cluster. One name that is not the own address stands for all addresses to which it leads. */
+/**
+ * Resolves the --cluster option to a list of server addresses. If the option is a single host name
+ * other than this server's own address, the name is expanded to all the IP addresses that it
+ * resolves to.
+ */
 export async function listedServers(
   {
     address,
@@ -30,16 +37,18 @@ export async function listedServers(
   return { entries: hosts.map((host) => withPort(host, endpoint.port)), isOneName };
 }
 
-/** The addresses of a host, sorted. Empty when the name does not exist yet. */
+/**
+ * Returns a host's IP addresses in sorted order, or an empty list if the name does not resolve yet.
+ */
 export async function resolveHost(host: string): Promise<readonly string[]> {
   const found = await lookup(host, { all: true }).catch(() => []);
   const ipv4 = found.filter(({ family }) => family === 4);
-  // A server with addresses of both kinds must not count twice.
+  // Use only one address family, so that a dual-stack server is not counted twice.
   const used = ipv4.length > 0 ? ipv4 : found;
   return [...new Set(used.map(({ address }) => address))].sort();
 }
 
-/** The address of a port on a host. */
+/** Formats a host and a port as an address, with brackets around an IPv6 host. */
 export function withPort(host: string, port: number): string {
   return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -2,8 +2,9 @@ import { parseAddress } from '../base/address.ts';
 import { connectTo } from '../native/endpoints.ts';
 
 /**
- * Whether a process listens at `address`. The kernel accepts connections for a process that is paused or overloaded. So a server that has not
- * answered in time, but for which this is true, still runs: a copy of its data directory must not take its place.
+ * Reports whether a process is listening at `address`. The kernel accepts connections even for a
+ * paused or overloaded process. A server that times out but is still listening is therefore still
+ * running, and must not be replaced by a copy of its data directory.
  */
 export function isListening(address: string, signal: AbortSignal): Promise<boolean> {
   const endpoint = parseAddress(address);

@@ -1,6 +1,6 @@
 /**
- * Calls `read` for each item, and yields the items with the results in their order. Up to `count` reads are under way at the same time, because
- * each takes long to arrive.
+ * Calls `read` for each item, and yields each item with its result, in order. Up to `count` reads
+ * are in flight at once, to hide their latency.
  */
 export async function* readAhead<Item, Result>(
   items: AsyncIterable<Item> | Iterable<Item>,
@@ -10,7 +10,7 @@ export async function* readAhead<Item, Result>(
   const waiting: { readonly item: Item; readonly result: Promise<Result> }[] = [];
   for await (const item of items) {
     const result = read(item);
-    // Its error is thrown when its turn comes.
+    // Avoid an unhandled rejection. The error is thrown when this result is awaited.
     result.catch(() => {});
     waiting.push({ item, result });
     if (waiting.length < count) continue;

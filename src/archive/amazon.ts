@@ -1,6 +1,7 @@
 /**
- * Everything that this program uses of Amazon's packages and of the packages for proxies. scripts/amazon.mjs compiles this file on its
- * own, and load-amazon.ts loads it: other files import only its types.
+ * Re-exports everything that dqlited uses from the AWS SDK and the proxy packages.
+ * scripts/amazon.mjs bundles this file separately, and load-amazon.ts loads it. Other files must
+ * import only its types.
  */
 export {
   DeleteObjectCommand,

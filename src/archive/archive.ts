@@ -3,9 +3,12 @@ import type { ObjectStore } from './object-store.ts';
 import type { ArchiveKey } from './packing.ts';
 import { Timeline } from './timeline.ts';
 
-/** The archive of one cluster: one timeline, or several. names.ts lists its objects. */
+/**
+ * The archive of one cluster, which consists of one or more timelines. See names.ts for the object
+ * layout.
+ */
 export class Archive {
-  /** The name that the cluster got when it was founded. */
+  /** The name that the cluster was given when it was founded. */
   readonly cluster: string;
   readonly store: ObjectStore;
   readonly #key: ArchiveKey;
@@ -16,12 +19,14 @@ export class Archive {
     this.#key = key;
   }
 
-  /** The timeline with this name. It may have no objects yet. */
+  /** Returns the timeline with this name, which may have no objects yet. */
   timeline(name: TimelineName): Timeline {
     return new Timeline(this.store, this.cluster, name, this.#key);
   }
 
-  /** The timelines that can be restored, the oldest first. An empty archive has its first one. */
+  /**
+   * Returns the restorable timelines, oldest first. An empty archive has just the first timeline.
+   */
   async timelines(): Promise<Timeline[]> {
     const later = (await this.#folders()).filter(({ isPublished }) => isPublished);
     const first = this.timeline(firstTimeline);
@@ -29,13 +34,16 @@ export class Archive {
     return [...(hasFirst ? [first] : []), ...later.map(({ timeline }) => timeline)];
   }
 
-  /** The timeline that a writer continues, and that a restore takes. */
+  /** Returns the timeline that writers continue and that restores use by default. */
   async newestTimeline(): Promise<Timeline> {
     const published = (await this.#folders()).findLast(({ isPublished }) => isPublished);
     return published?.timeline ?? this.timeline(firstTimeline);
   }
 
-  /** Timelines that a server has begun, and has not made usable. */
+  /**
+   * Returns the timelines that a server has started to write, but has not yet published for use by
+   * restores.
+   */
   async unpublishedTimelines(): Promise<Timeline[]> {
     const folders = await this.#folders();
     return folders.filter(({ isPublished }) => !isPublished).map(({ timeline }) => timeline);

@@ -4,19 +4,22 @@ import type { Entry } from '../protocol/log.ts';
 import { entryTypeNumbers } from '../protocol/peer-codec.ts';
 
 /**
- * A digest of all entries of a timeline up to some index. The chain runs over entries, not over pieces, which overlap and merge.
+ * A running hash of a timeline's entries up to some index. It is computed over entries rather than
+ * over the objects that store them (pieces), because pieces can overlap and be merged.
  *
- * Each step is XXH64 with the digest so far as its seed: first over u64 index, u64 term and u64 type, then over the data before the time
- * of a command, then over the data behind it. The time is left out because each writer fills in its own when a C server has led.
+ * Each step is an XXH64 seeded with the previous result. For each entry, the steps cover its index,
+ * term and type (each a u64), then the data before the command's timestamp, and then the data after
+ * it. The timestamp is excluded because a leader running the C implementation of dqlite does not
+ * set one, so each archive writer fills in its own.
  */
 export type Chain = bigint;
 
-/** The chain before the first entry of a log. */
+/** The initial value of the running hash, before the first entry of a log. */
 export const emptyChain: Chain = 0n;
 
 const timeBytes = 8;
 
-/** The chain after these entries. */
+/** Adds `entries` to the running hash `before`, and returns the new hash. */
 export async function chainAfter(before: Chain, entries: readonly Entry[]): Promise<Chain> {
   const { h64Raw } = await loadHashing();
   const head = Buffer.alloc(24);
@@ -31,7 +34,9 @@ export async function chainAfter(before: Chain, entries: readonly Entry[]): Prom
   return chain;
 }
 
-/** The data of an entry: in two parts if it has a time between them. */
+/**
+ * Returns an entry's data without its timestamp: in two parts if it has one, and otherwise whole.
+ */
 export function withoutTime({ data, type }: Entry): Buffer[] {
   const at = type === 'command' ? timeAt(data) : undefined;
   return at === undefined ? [data] : [data.subarray(0, at), data.subarray(at + timeBytes)];

@@ -1,30 +1,40 @@
 import type { Index, Instant } from '../base/ids.ts';
 import type { ClockJump } from './names.ts';
 
-/** Leaders' clocks may differ by this much. A time that is earlier by more than this than the one before it is a jump. */
+/**
+ * The tolerated clock skew between leaders. A timestamp that goes back by more than this is a jump.
+ */
 const skewMs = 1000;
-/** A transaction may take this long from its time to its commit. */
+/** The tolerated delay between a transaction's timestamp and its commit. */
 const commitMs = 10_000;
-/** The clocks of two machines may drift apart by this part of the time. */
+/** The tolerated drift rate between the clocks of two machines. */
 const drift = 0.001;
 
-/** When an entry was committed, on the monotonic clock of this server. */
+/**
+ * The earliest and latest time at which an entry can have been committed, on this server's
+ * monotonic clock.
+ */
 export interface CommitWindow {
   readonly earliest: Instant;
   readonly latest: Instant;
 }
 
-/** Notices when the times in the log move otherwise than the monotonic clock of this server. */
+/**
+ * Detects clock jumps by comparing the timestamps in the log with this server's monotonic clock.
+ */
 export class JumpDetector {
-  /** The time of the newest transaction since the last jump. 0: there is none. */
+  /** The latest transaction timestamp since the last jump, or 0 if there is none. */
   newestMs: number;
-  /** The clock had reached this time when it was put back. */
+  /** The time that the clock had reached just before its last jump. */
   #lostMs: number;
   #previous: CommitWindow | undefined;
-  /** The time of day at the instant 0, as the clock of this server had it at the transaction before. */
+  /**
+   * The offset from this server's monotonic clock to its wall clock, as of the previous
+   * transaction.
+   */
   #offsetMs: number;
 
-  /** @param last the newest jump that is known */
+  /** @param last the most recent known jump */
   constructor(newestMs: number, last: ClockJump | undefined, offsetMs: number) {
     this.#offsetMs = offsetMs;
     this.newestMs = newestMs;
@@ -32,8 +42,9 @@ export class JumpDetector {
   }
 
   /**
-   * Call it for each transaction, in their order. Returns the jump that lies before this one.
-   * @param nowMs the time of day of this server
+   * Call this for each transaction, in log order. Returns the jump, if any, that occurred just
+   * before it.
+   * @param nowMs this server's wall-clock time
    */
   see(index: Index, timeMs: number, window: CommitWindow, nowMs: number): ClockJump | undefined {
     const previous = this.#previous;
@@ -44,11 +55,15 @@ export class JumpDetector {
     const isPossible =
       stepMs >= Math.max(-skewMs, leastMs * (1 - drift) - commitMs) &&
       stepMs <= mostMs * (1 + drift) + commitMs;
-    // A server that reads old entries cannot tell a jump from a pause. But no pause ends in the future, and few undo a jump.
+    // When catching up on old entries, a forward clock jump is hard to tell from an idle period,
+    // since both leave a gap between timestamps. Treat the gap as a jump if it ends in the future,
+    // which an idle period never does, or if it cancels out an earlier jump, which an idle period
+    // rarely does.
     const crosses = (limitMs: number): boolean => beforeMs < limitMs && limitMs <= timeMs;
     const isUnseenJump =
       stepMs > leastMs + 2 * commitMs && (crosses(nowMs + commitMs) || crosses(this.#lostMs));
-    // The leader's clock may be that of this machine.
+    // If the leader shares this machine's clock, a jump of the local wall clock also affects the
+    // log's timestamps, so watch for local jumps too.
     const hasOwnJumped = Math.abs(nowMs - window.latest - this.#offsetMs) > commitMs;
     const isOwnJump =
       hasOwnJumped && mostMs === Number.POSITIVE_INFINITY && Math.abs(timeMs - nowMs) < commitMs;
@@ -64,16 +79,19 @@ export class JumpDetector {
   }
 }
 
-/** Entries between two jumps. Their times are in order. */
+/** A run of entries between two clock jumps, within which the timestamps are ordered. */
 export interface Stretch {
   readonly first: Index;
-  /** Infinity: no jump follows. */
+  /** The index of the last entry in the run, or Infinity if no clock jump follows it. */
   readonly last: Index;
   readonly fromMs: number;
   readonly untilMs: number;
 }
 
-/** The stretches of a timeline, in the order of its log. The first one has no beginning in time, and the last one no end. */
+/**
+ * Splits a timeline at its clock jumps and returns the resulting ranges in log order. The first
+ * range has no lower time bound, and the last has no upper bound.
+ */
 export function stretchesOf(jumps: readonly ClockJump[]): Stretch[] {
   const endless = Number.POSITIVE_INFINITY;
   return [undefined, ...jumps].map((jump, at) => ({

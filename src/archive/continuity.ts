@@ -7,15 +7,19 @@ import type { SnapshotName } from './names.ts';
 import { partsOf, type Timeline, type TimelineEnd } from './timeline.ts';
 
 /**
- * How the log of this server stands to a timeline. `behind`: it does not have the last entry of the timeline yet. `diverged`: it has other
- * entries. `gap`: it begins too late to tell.
+ * Whether this server's log continues an archived timeline and, if not, why:
+ * - `behind`: the log does not have the timeline's last entry yet.
+ * - `diverged`: the log has different entries.
+ * - `gap`: the log starts too late for a comparison.
  */
 export type Continuity = 'continues' | 'behind' | 'diverged' | 'gap';
 
 /**
- * Compares the end of a timeline with the log of this server, backwards. Equal terms prove nothing, because a cluster whose directories
- * came back from a copy elects the same terms again, with the same barriers. An equal transaction does: no other history has the same
- * pages in the same entry at the same millisecond.
+ * Compares a timeline with this server's log, working backward from the timeline's end. Matching
+ * terms do not prove that the histories are the same, because a cluster restored from copies of its
+ * data directories reuses the same term numbers and writes identical barrier entries. A matching
+ * transaction does prove it, since no other history writes the same pages at the same index in the
+ * same millisecond.
  */
 export async function continuityOf(
   timeline: Timeline,
@@ -44,13 +48,15 @@ export async function continuityOf(
 function areEqual(own: Entry, archived: Entry): boolean {
   if (own.term !== archived.term || own.type !== archived.type) return false;
   const at = own.type === 'command' ? timeAt(own.data) : undefined;
-  // The archive has added a time to the commands of C servers.
+  // A leader running the C implementation of dqlite does not timestamp its commands, but the
+  // archive writer adds a timestamp to the archived copy. For such a command, ignore the timestamp
+  // when comparing.
   if (at === undefined || own.data.readBigUInt64LE(at) !== 0n)
     return own.data.equals(archived.data);
   return Buffer.concat(withoutTime(own)).equals(Buffer.concat(withoutTime(archived)));
 }
 
-/** Whether the newest snapshot of this server is the same as one in the archive. */
+/** Returns true if this server's latest snapshot is identical to the archived one. */
 async function hasSnapshot(
   source: LogSource,
   timeline: Timeline,

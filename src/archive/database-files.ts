@@ -17,12 +17,15 @@ import { writeAll } from './whole-write.ts';
 
 const chunkBytes = 256 * pageBytes;
 
-/** A database in a file that grows and shrinks with each transaction. Memory does not limit its size. */
+/**
+ * A database that is restored into a file, so that its size is not limited by memory. The file
+ * grows and shrinks as transactions are applied.
+ */
 class DatabaseFile {
   readonly path: string;
   readonly #file: number;
   #pageCount = 0;
-  /** A transaction that is not complete. */
+  /** The parts of a multi-part transaction that have been received so far. */
   #arriving: PartsFile | undefined;
 
   constructor(path: string) {
@@ -30,19 +33,19 @@ class DatabaseFile {
     this.#file = openSync(path, 'wx+', 0o600);
   }
 
-  /** 0: the database was deleted. */
+  /** The number of pages, or 0 if the database was deleted. */
   get pageCount(): number {
     return this.#pageCount;
   }
 
-  /** Applies the pages of a transaction. See `Database.applyRemote`, which does the same in memory. */
+  /** Applies the pages of a transaction. `Database.applyRemote` is the in-memory equivalent. */
   applyRemote(pages: readonly Page[]): void {
     const pageCount = isDeletion(pages) ? 0 : this.#pageCountAfter(pages);
-    // Pages that are cut off here are empty when the database grows again.
+    // Truncated pages must read as zeros if the database grows again.
     if (pageCount !== this.#pageCount) ftruncateSync(this.#file, pageCount * pageBytes);
     this.#pageCount = pageCount;
     const kept = pages.filter(({ number }) => number <= pageCount);
-    // Pages that follow each other in the file are written with one call.
+    // Write each run of consecutive pages with a single system call.
     for (let from = 0, to = 1; from < kept.length; to++) {
       const first = kept[from]?.number ?? 0;
       if (kept[to]?.number === first + to - from) continue;
@@ -55,25 +58,25 @@ class DatabaseFile {
     }
   }
 
-  /** Takes a part of a transaction. Nothing changes before `applyParts`. */
+  /** Buffers one part of a transaction. The database is unchanged until `applyParts`. */
   applyPart(pages: readonly Page[]): void {
     this.#arriving ??= new PartsFile(`${this.path}-parts`);
     this.#arriving.add(pages);
   }
 
-  /** The last part of the transaction is here: applies them all. */
+  /** Applies all buffered parts. Call this after the last one. */
   applyParts(): void {
     for (const pages of this.#arriving?.pages() ?? []) this.applyRemote(pages);
     this.dropParts();
   }
 
-  /** Forgets the parts. */
+  /** Discards the buffered parts. */
   dropParts(): void {
     this.#arriving?.remove();
     this.#arriving = undefined;
   }
 
-  /** The content, in parts of whole pages. */
+  /** Yields the file's contents in chunks of whole pages. */
   *chunks(): Generator<Buffer> {
     const size = this.#pageCount * pageBytes;
     for (let from = 0; from < size; from += chunkBytes) {
@@ -84,8 +87,8 @@ class DatabaseFile {
   }
 
   /**
-   * Makes the file complete: it is on the disk, and needs no write-ahead log beside it. Bytes 18 and 19 of a database tell its journal
-   * mode: 1 is a rollback journal.
+   * Turns the file into a standalone database that needs no WAL, and fsyncs it. Header bytes 18 and
+   * 19 hold the journal mode, where 1 means rollback journal.
    */
   finish(): void {
     writeAll(this.#file, [Buffer.from([1, 1])], 18);
@@ -105,7 +108,7 @@ class DatabaseFile {
   }
 }
 
-/** Databases in the files of one directory, by name. */
+/** A set of named databases, stored as files in one directory. */
 export class DatabaseFiles {
   readonly #directory: string;
   readonly #files = new Map<string, DatabaseFile>();
@@ -116,22 +119,23 @@ export class DatabaseFiles {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
   }
 
-  /** The databases that exist, by name. Names have one character for each byte. */
+  /** The databases that have not been deleted, keyed by name (decoded as Latin-1). */
   get existing(): Map<string, DatabaseFile> {
     return new Map([...this.#files].filter(([, { pageCount }]) => pageCount > 0));
   }
 
-  /** The database with this name. Creates it if it does not exist. */
+  /** Returns the database with this name, creating it if necessary. */
   open(name: string): DatabaseFile {
     const known = this.#files.get(name);
     if (known !== undefined) return known;
-    // Names of databases may hold characters that names of files must not.
+    // Number the files, because database names may contain characters that are invalid in file
+    // names.
     const file = new DatabaseFile(join(this.#directory, String(++this.#created)));
     this.#files.set(name, file);
     return file;
   }
 
-  /** Reads all databases back from their files. */
+  /** Reads all databases back from their files and returns their digests. */
   async digests(): Promise<DatabaseDigest[]> {
     const digests: DatabaseDigest[] = [];
     for (const [name, file] of this.existing) {
@@ -145,7 +149,11 @@ export class DatabaseFiles {
   }
 }
 
-/** Lends files for databases until `use` has resolved, or the process ends. @param prefix the beginning of the path of their directory */
+/**
+ * Calls `use` with a temporary directory for databases, which is deleted when `use` settles or the
+ * process exits.
+ * @param prefix the path prefix of the directory
+ */
 export async function withDatabaseFiles<T>(
   prefix: string,
   use: (files: DatabaseFiles) => Promise<T>,

@@ -3,22 +3,30 @@ import type { Index, Instant } from '../base/ids.ts';
 import type { ServerDigests } from './page-digests.ts';
 import type { Timeline } from './timeline.ts';
 
-/** The pause between two digests doubles from the first to the longest one: a young archive has one soon, and an old one not too many. */
+/**
+ * The initial interval between digest uploads. It doubles up to `longestPauseMs`, so that a new
+ * archive gets its first digests quickly and a long-lived one does not accumulate too many.
+ */
 const firstPauseMs = 2000;
 const longestPauseMs = 600_000;
 
 export interface DigestUploadDependencies {
-  /** Reads all databases of this server. Undefined: not now. */
+  /**
+   * Computes digests of all databases on this server. Resolves to undefined if that cannot be done
+   * right now.
+   */
   readonly digestDatabases: () => Promise<ServerDigests | undefined>;
   readonly clock: Clock;
   readonly wallClockMs: () => number;
 }
 
-/** Brings digests of this server's databases into the archive. A restore compares its result with them. */
+/**
+ * Uploads digests (checksums) of this server's databases, so that a restore can verify its result.
+ */
 export class DigestUpload {
   readonly #deps: DigestUploadDependencies;
   readonly #timeline: Timeline;
-  /** Digests that wait until the log in the archive has their entry. */
+  /** Digests that are held back until the archived log has reached their index. */
   #waiting: ServerDigests | undefined;
   #lastIndex = 0 as Index;
   #pauseMs = firstPauseMs;
@@ -30,7 +38,10 @@ export class DigestUpload {
     this.#notBefore = (deps.clock.now() + firstPauseMs) as Instant;
   }
 
-  /** Stores digests if they are due. @param stored the newest entry in the archive */
+  /**
+   * Uploads digests if they are due.
+   * @param stored the index of the last archived entry
+   */
   async keep(stored: Index): Promise<void> {
     const { clock, digestDatabases, wallClockMs } = this.#deps;
     if (stored > this.#lastIndex && clock.now() >= this.#notBefore) {

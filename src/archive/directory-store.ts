@@ -4,10 +4,15 @@ import { dirname, join } from 'node:path';
 import { codeOf } from './codes.ts';
 import type { ObjectStore, StoredObject } from './object-store.ts';
 
-/** Files that are being written have such names. A crash leaves them behind; nobody reads them. */
+/**
+ * The name prefix of files that are still being written. A crash may leave them behind, but they
+ * are never read.
+ */
 const temporaryPrefix = '.unfinished-';
 
-/** Keeps the objects as files below a directory. Several machines can use one, if they all mount it. */
+/**
+ * Stores objects as files under a directory, which several machines can share if they all mount it.
+ */
 export class DirectoryStore implements ObjectStore {
   readonly #root: string;
 
@@ -51,7 +56,10 @@ export class DirectoryStore implements ObjectStore {
     await syncFolder(folder);
   }
 
-  /** Two servers can both succeed if they do this at the same moment. What depends on it must bear that: see writer-lease.ts. */
+  /**
+   * The compare-and-swap is not atomic, so two servers racing here can both succeed. Callers must
+   * tolerate that (see writer-lease.ts).
+   */
   async replace(
     name: string,
     bytes: Buffer,
@@ -64,7 +72,8 @@ export class DirectoryStore implements ObjectStore {
 
   async remove(name: string): Promise<void> {
     await rm(join(this.#root, name), { force: true });
-    // As in a bucket, a folder ends with its last object. A server that writes into it at this moment fails, and tries again.
+    // Remove directories that are now empty, to match a bucket, where a prefix disappears with its
+    // last object. A concurrent write into such a directory fails and is retried.
     for (let folder = dirname(name); folder.includes('/'); folder = dirname(folder)) {
       try {
         await rmdir(join(this.#root, folder));

@@ -3,12 +3,15 @@ import type { Archive } from './archive.ts';
 import type { TimelineName } from './names.ts';
 import type { Timeline } from './timeline.ts';
 
-/** Parts without a list that are older were left behind by a server that has died. */
+/**
+ * Snapshot parts that still have no manifest at this age are assumed to be left over from a server
+ * that crashed during the upload.
+ */
 const orphanMs = 24 * 3_600_000;
 
 /**
- * Removes what is not needed to restore any moment since `sinceMs`.
- * @param own the timeline that this server writes
+ * Removes everything that is not needed to restore to a point in time since `sinceMs`.
+ * @param own the timeline that this server is writing
  */
 export async function removeExpired(
   archive: Archive,
@@ -28,10 +31,12 @@ export async function removeExpired(
   }
 }
 
-/** The newest snapshot before `sinceMs` stays, with the log behind it. */
+/** Trims a timeline, keeping the latest snapshot before `sinceMs` and the log after it. */
 async function shorten(timeline: Timeline, sinceMs: number, nowMs: number): Promise<void> {
   const snapshots = await timeline.snapshots();
-  // A snapshot behind one that must stay has its time from a wrong clock, and so has one from the future.
+  // Ignore a snapshot's timestamp if it lies in the future, or if it looks expired even though a
+  // snapshot with a lower log index has not expired. In both cases the clock was wrong when a
+  // snapshot was taken.
   const firstKept = snapshots.find(({ timeMs }) => timeMs >= sinceMs && timeMs <= nowMs);
   const oldest = snapshots.findLast(
     ({ index, timeMs }) => timeMs < sinceMs && index <= (firstKept?.index ?? index),
@@ -41,7 +46,8 @@ async function shorten(timeline: Timeline, sinceMs: number, nowMs: number): Prom
       if (snapshot.index < oldest.index) await timeline.removeSnapshot(snapshot);
     }
     for await (const piece of timeline.log(0 as Index)) {
-      // The piece with the last entry of the snapshot shows the next writer that its log continues the timeline.
+      // Keep the log object (piece) that contains the last entry covered by the snapshot. The next
+      // writer needs that entry to verify that its own log continues the timeline.
       if (piece.last >= oldest.index) break;
       await timeline.removeLog(piece);
     }

@@ -2,7 +2,7 @@ import { UsageError } from '../base/errors.ts';
 import { Archive } from './archive.ts';
 import { type ArchivePlace, openPlace, readKey } from './place.ts';
 
-/** The archives at a place, one for each cluster. */
+/** Lists the archives at a location, one per cluster. */
 export async function findArchives(place: ArchivePlace): Promise<Archive[]> {
   const store = await openPlace(place);
   const key = readKey(place.keyFile);
@@ -14,9 +14,9 @@ export async function findArchives(place: ArchivePlace): Promise<Archive[]> {
 }
 
 /**
- * The archive that a command means.
- * @param cluster the name of the cluster. Undefined: there must be only one.
- * @throws UsageError when there is none, or more than one
+ * Finds the archive that a command refers to.
+ * @param cluster the cluster name. If undefined, the location must hold exactly one archive
+ * @throws UsageError if there is no matching archive, or more than one
  */
 export async function findArchive(
   place: ArchivePlace,

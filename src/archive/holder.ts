@@ -3,40 +3,61 @@ import type { Index } from '../base/ids.ts';
 import type { Archive } from './archive.ts';
 import { type TimelineName, writerName } from './names.ts';
 
-/** What the object `writer` holds, as JSON: which server writes the archive, and how far it is. */
+/**
+ * The JSON contents of the lease object `writer`, which identifies the current writer and records
+ * its progress.
+ */
 export interface Holder {
   readonly server: string;
   readonly address: string;
-  /** Grows, so that each renewal changes the object. */
+  /** A counter that ensures that every renewal changes the object. */
   readonly renewal: number;
-  /** Everything that was acknowledged before this time is in the archive. Undefined: not known yet. */
+  /** Every write acknowledged before this time is in the archive. Undefined if not yet known. */
   readonly completeMs: number | undefined;
-  /** The server leads the cluster. It writes only as long as no follower wants to. */
+  /**
+   * Whether the writer is the cluster's leader. If so, it yields the lease to any follower that
+   * wants it.
+   */
   readonly leads: boolean;
-  /** The server has stopped: another one may write at once. */
+  /**
+   * Whether the writer has released the lease, so that another server may take over immediately.
+   */
   readonly released: boolean;
-  /** Differs for each start of a server. Undefined, like all fields below: the server knows only format 1. */
+  /**
+   * A random id that changes each time the writing server restarts. Servers that support only
+   * archive format 1 omit this field and all the fields declared below it.
+   */
   readonly run?: string;
-  /** How long ago `completeMs` was at this renewal, by a monotonic clock. */
+  /**
+   * How far in the past `completeMs` was when the lease was last renewed, measured on a monotonic
+   * clock.
+   */
   readonly ageMs?: number | undefined;
-  /** The timeline of which `completeMs` speaks, and an entry that it has. */
+  /**
+   * The timeline to which `completeMs` refers, and an index that the timeline is known to contain.
+   */
   readonly end?: { readonly timeline: TimelineName; readonly index: Index } | undefined;
-  /** The newest timeline that a writer has begun. */
+  /** The newest timeline that any writer has started. */
   readonly begun?: TimelineName | undefined;
 }
 
-/** Which server writes the archive at present. Undefined: none ever has, or the object is damaged. */
+/**
+ * Returns the current lease holder, or undefined if there has never been one or the object is
+ * corrupt.
+ */
 export async function holderOf(archive: Archive): Promise<Holder | undefined> {
   const found = await archive.store.get(writerName(archive.cluster));
   return found && decodeHolder(found.bytes);
 }
 
-/** The last field, `sum`, is the CRC-32 of the JSON without it. */
+/**
+ * Serializes the lease object. The last field, `sum`, is the CRC-32 of the JSON without that field.
+ */
 export function encodeHolder(holder: Holder): Buffer {
   return Buffer.from(`${JSON.stringify({ ...holder, sum: crc32(JSON.stringify(holder)) })}\n`);
 }
 
-/** Undefined: the object is damaged. */
+/** Parses the lease object. Returns undefined if it is corrupt. */
 export function decodeHolder(bytes: Buffer): Holder | undefined {
   try {
     const { sum, ...holder } = JSON.parse(String(bytes)) as Holder & { readonly sum?: number };

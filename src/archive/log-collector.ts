@@ -10,30 +10,36 @@ import type { ClockJump, LogName } from './names.ts';
 import type { TenurePlan } from './tenure-plan.ts';
 import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
 
-/** A piece of the log that is ready to be stored. */
+/** A piece of the log that is ready for upload. */
 export interface PackedPiece extends LogName {
   readonly bytes: Buffer;
-  /** The jumps of the clock before its entries. */
+  /** The clock jumps detected among the entries in this piece. */
   readonly jumps: readonly ClockJump[];
 }
 
 export interface CollectorPace {
-  /** The time between two calls of `collect`. */
+  /** The interval between calls to `collect`. */
   readonly pauseMs: number;
-  /** How long a new entry may wait until its piece is complete. */
+  /** The maximum time that a new entry may wait before it is packed into a piece for upload. */
   readonly waitMs: number;
 }
 
-/** A piece ends when its entries have this size, or earlier: see `--backup-interval`. */
+/**
+ * A piece (a batch of log entries stored as one object) is closed and uploaded when its entries
+ * reach this size, or earlier if `--backup-interval` requires it.
+ */
 const pieceBytes = 8 * 1024 ** 2;
-/** The Raft thread copies this much at a time, and does nothing else meanwhile. */
+/** The maximum size of one read. The Raft thread is blocked while it copies the entries. */
 const readBytes = 1024 ** 2;
 
-/** Reads the log of this server, and packs it into pieces for the archive. */
+/** Tails this server's log and packs it into pieces for the archive. */
 export class LogCollector {
-  /** The last answer of the log. */
+  /** The result of the latest read from the log. */
   latest: CommittedRange | undefined;
-  /** The last call of `collect` has not read everything: call it again at once. */
+  /**
+   * Whether the last call to `collect` left entries unread. If so, the caller should call it again
+   * immediately.
+   */
   hasMore = false;
   readonly #timeline: Timeline;
   readonly #source: LogSource;
@@ -41,17 +47,20 @@ export class LogCollector {
   readonly #wallClockMs: () => number;
   readonly #pace: CollectorPace;
   #next: Index;
-  /** The chain up to the last piece. Undefined: the timeline has format 1. */
+  /**
+   * The running hash of all entries up to the end of the last piece. Undefined if the timeline uses
+   * format 1, which has no such hash.
+   */
   #chain: Chain | undefined;
   readonly #detector: JumpDetector;
-  /** The entries that are not read yet were committed after this. */
+  /** All entries not yet read were committed after this instant. */
   #caughtUpAt = Number.NEGATIVE_INFINITY as Instant;
   #jumps: ClockJump[] = [];
   #entries: Entry[] = [];
   #bytes = 0;
-  /** The entries that were collected may have waited since then. */
+  /** A lower bound on when the collected entries began waiting for upload. */
   #since: Instant;
-  /** When `collect` was called last. */
+  /** When `collect` was last called. */
   #calledAt = Number.NEGATIVE_INFINITY as Instant;
 
   constructor(
@@ -78,14 +87,15 @@ export class LogCollector {
     this.#since = this.#calledAt;
   }
 
-  /** Goes on at a later entry: the log does not have those before it. */
+  /** Skips ahead to `index`, because the log no longer has the earlier entries. */
   skipTo(index: Index): void {
     this.#next = index;
   }
 
   /**
-   * Reads what is new. Returns a piece when one is complete, and `gap` when the log has lost entries that were not collected.
-   * @param last ends the piece, whatever its size and age
+   * Reads new log entries. Returns a piece (a batch of entries packed for upload) if one is
+   * complete, or `gap` if the log has discarded entries before they were collected.
+   * @param last if true, the piece is completed now, regardless of its size and age
    */
   async collect(last = false): Promise<PackedPiece | 'gap' | undefined> {
     if (this.#entries.length === 0) this.#since = this.#calledAt;
@@ -116,7 +126,7 @@ export class LogCollector {
     this.#bytes += entry.data.length;
     this.#next = (entry.index + 1) as Index;
     if (entry.type !== 'command') return;
-    // A C server that leads writes no times.
+    // A C dqlite leader does not timestamp its commands, so use this server's clock.
     if (timeOf(entry.data) === undefined) addTime(entry.data, this.#wallClockMs());
     const timeMs = timeOf(entry.data);
     if (timeMs === undefined) return;
@@ -125,7 +135,10 @@ export class LogCollector {
     if (jump !== undefined) this.#jumps.push(jump);
   }
 
-  /** Packs the entries that were collected. @returns `otherwise` when there are none */
+  /**
+   * Packs the collected entries into a piece.
+   * @returns `otherwise` if there are none
+   */
   async #seal<T>(otherwise: T): Promise<PackedPiece | T> {
     const entries = this.#entries;
     const [first] = entries;

@@ -5,34 +5,37 @@ import { entryTypeNumbers, entryTypeOf } from '../protocol/peer-codec.ts';
 import type { Chain } from './chain.ts';
 
 /**
- * The content of a log object, before it is packed. All integers are little-endian.
+ * The contents of a log object before compression and encryption. All integers are little-endian.
  *
  *   u64 format                   1 or 2
  *   u64 index of the first entry
  *   u64 number of entries
  *   in format 2                  see chain.ts
- *     u64 the chain before the first entry
- *     u64 the chain after the last entry
+ *     u64 chain value before the first entry
+ *     u64 chain value after the last entry
  *   for each entry
  *     u64 term
- *     u32 type                   1 command, 2 barrier, 3 change of members
+ *     u32 type                   1 command, 2 barrier, 3 membership change
  *     u32 size of its data
- *   the data of all entries, one behind the other
+ *   the data of all entries, concatenated
  *
- * docs/wire-protocol.md describes the data: "Commands".
+ * The entry data is described in docs/wire-protocol.md, "Commands".
  */
 export interface Run {
-  /** Consecutive ones, at least one. */
+  /** One or more consecutive entries. */
   readonly entries: readonly Entry[];
-  /** Undefined: format 1. */
+  /**
+   * The running hash of the timeline before and after these entries (see chain.ts). Undefined in
+   * format 1.
+   */
   readonly chain: { readonly before: Chain; readonly after: Chain } | undefined;
 }
 
-/** The size of the head, by format. */
+/** The header size for each format. */
 const headSizes: Readonly<Record<string, number>> = { 1: 24, 2: 40 };
 const entryHeadBytes = 16;
 
-/** The content in parts. */
+/** Encodes a run as a list of buffers. */
 export function encodeRun({ chain, entries }: Run): Buffer[] {
   const format = chain === undefined ? 1 : 2;
   const headBytes = headSizes[format] ?? 0;
@@ -53,7 +56,7 @@ export function encodeRun({ chain, entries }: Run): Buffer[] {
   return [head, ...entries.map(({ data }) => data)];
 }
 
-/** @throws Failure when another version of dqlited has written the object */
+/** @throws Failure if the object was written by an incompatible version of dqlited */
 export function decodeRun(name: string, content: Buffer): Run {
   const format = content.length < 8 ? 0 : Number(content.readBigUInt64LE(0));
   const headBytes = headSizes[format];

@@ -2,10 +2,16 @@ import type { Index } from '../base/ids.ts';
 import type { CommittedRange } from '../raft/committed-log.ts';
 import type { Snapshot } from '../raft/types.ts';
 
-/** The committed log of this server, and its snapshots on the disk. */
+/** Access to this server's committed log and on-disk snapshots. */
 export interface LogSource {
-  /** Committed entries from `from` on. They have `maxBytes` of data at most, or there is only one. They belong to the caller. */
+  /**
+   * Reads committed entries starting at `from`, up to `maxBytes` of data, though a single entry may
+   * exceed that. The caller owns the returned entries.
+   */
   read(from: Index, maxBytes: number): Promise<CommittedRange>;
-  /** Opens the newest snapshot. The caller releases it. Undefined: the server has none, and its log is whole. */
+  /**
+   * Opens the latest snapshot, which the caller must release. Returns undefined if there is none,
+   * in which case the log still starts at its very first entry.
+   */
   openSnapshot(): Promise<Snapshot | undefined>;
 }

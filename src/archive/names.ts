@@ -2,22 +2,23 @@ import { randomBytes } from 'node:crypto';
 import type { Index } from '../base/ids.ts';
 
 /**
- * The objects of an archive. CLUSTER is the name that a cluster got when it was founded.
+ * The object layout of an archive. CLUSTER is the name that the cluster was given when it was
+ * founded.
  *
- *   CLUSTER/writer                       which server writes at present
- *   CLUSTER/timelines/NAME/              the FOLDER of a timeline. That of the first one may be CLUSTER itself
- *   FOLDER/timeline                      why the timeline began. A timeline below timelines/ counts only when it has this
- *   FOLDER/log/FIRST-LAST-TIME           the entries FIRST to LAST of the log
- *   FOLDER/snapshots/INDEX-TIME-ID       all databases after the entry INDEX: a list of parts
- *   FOLDER/parts/ID/NUMBER               a part of that snapshot
- *   FOLDER/digests/INDEX-TIME            digests of a server's databases after the entry INDEX, taken before TIME
- *   FOLDER/jumps/INDEX-FROM-TO           empty: before the entry INDEX the clock of the leader jumped from one time to another
+ *   CLUSTER/writer                  the writer lease
+ *   CLUSTER/timelines/NAME/         the directory DIR of a timeline (the first may use CLUSTER)
+ *   DIR/timeline                    why the timeline began; publishes a directory under timelines/
+ *   DIR/log/FIRST-LAST-TIME         log entries FIRST through LAST
+ *   DIR/snapshots/INDEX-TIME-ID     the manifest of a snapshot of all databases at INDEX
+ *   DIR/parts/ID/NUMBER             one part of that snapshot
+ *   DIR/digests/INDEX-TIME          digests of a server's databases at INDEX, taken before TIME
+ *   DIR/jumps/INDEX-FROM-TO         empty; the leader's clock jumped just before entry INDEX
  *
- * Numbers have leading zeros, so that the names sort like the numbers. TIME is that of the newest transaction up to the last entry, in UTC:
- * 20261218T190311.123Z.
+ * Numbers are zero-padded, so that names sort numerically. TIME is the timestamp of the latest
+ * transaction up to the last entry, in UTC, such as 20261218T190311.123Z.
  *
- * The range in the name makes it harmless if two servers write at the same time: their objects hold the same committed entries, and
- * neither can replace an object by one that holds less.
+ * Because each name includes its range, concurrent writers are harmless. Their objects hold the
+ * same committed entries, and neither can overwrite an object with one that holds fewer.
  */
 export interface LogName {
   readonly first: Index;
@@ -25,51 +26,69 @@ export interface LogName {
   readonly timeMs: number;
 }
 
-/** The name of a snapshot. */
+/** The parsed name of a snapshot object. */
 export interface SnapshotName {
   readonly index: Index;
   readonly timeMs: number;
-  /** Names the parts. Two servers may store the same snapshot, in parts that differ. */
+  /**
+   * Identifies the snapshot's parts. Two servers may upload the same snapshot with different parts.
+   */
   readonly id: string;
 }
 
-/** An entry of the log, with a time that is not before that of the newest transaction up to it. */
+/**
+ * A log index and an upper bound on the timestamp of the latest transaction at or before that
+ * index.
+ */
 export interface MarkName {
   readonly index: Index;
   readonly timeMs: number;
 }
 
-/** A jump of the times in the log. */
+/** A discontinuity in the log's timestamps. */
 export interface ClockJump {
   /** The first entry after the jump. */
   readonly index: Index;
-  /** The clock has reached this time before the jump. */
+  /** The time that the clock had reached before the jump. */
   readonly fromMs: number;
-  /** The time of the entry. */
+  /** The timestamp of the first entry after the jump. */
   readonly toMs: number;
 }
 
-/** Six digits that count the timelines, and a random part unless it is `firstTimeline`. Newer timelines sort later. */
+/**
+ * The name of a timeline: a six-digit sequence number followed by a random suffix. Only
+ * `firstTimeline` has no suffix. Newer timelines sort later.
+ */
 export type TimelineName = string;
 
-/** The timeline in the folder of the cluster. Format 1 has no other. */
+/**
+ * The name of the first timeline, which is stored directly in the cluster's directory. A format 1
+ * archive has no other timelines.
+ */
 export const firstTimeline: TimelineName = '000001';
 
 const indexDigits = 16;
 
-/** A piece at this index, in the first timeline, makes versions that know only format 1 refuse an archive with later timelines. */
+/**
+ * The index of a dummy log piece that is written to the first timeline once an archive has later
+ * timelines. It makes releases that support only format 1 reject the archive, rather than mistake
+ * the first timeline for the current one.
+ */
 export const fenceIndex = 9e15 as Index;
 
 export function newTimelineName(number: number): TimelineName {
   return `${String(number).padStart(6, '0')}-${randomBytes(4).toString('hex')}`;
 }
 
-/** The number by which users name a timeline. */
+/** Returns the number by which users refer to a timeline. */
 export function numberOf(name: TimelineName): number {
   return Number.parseInt(name, 10);
 }
 
-/** Undefined: not a folder of ours. */
+/**
+ * Extracts a timeline's name from the name of its directory. Returns undefined if the directory is
+ * not named like a timeline.
+ */
 export function parseTimelineName(folder: string): TimelineName | undefined {
   return /^(\d{6}-[0-9a-f]{8})\/$/.exec(folder)?.[1];
 }
@@ -82,12 +101,15 @@ export function logName(folder: string, { first, last, timeMs }: LogName): strin
   return `${folder}/log/${digits(first)}-${digits(last)}-${timeText(timeMs)}`;
 }
 
-/** The names of the log objects that may hold entries from `index` on sort after this text, in the folder of the log. */
+/**
+ * Returns the key at which to start listing the log directory in order to find the log objects
+ * whose first entry is at or after `index`.
+ */
 export function logNamesFrom(index: Index): string {
   return digits(index);
 }
 
-/** Undefined: not an object of ours. */
+/** Parses the name of a log piece. Returns undefined if it is not one. */
 export function parseLogName(name: string): LogName | undefined {
   const [, first, last, time = ''] = /^(\d{16})-(\d{16})-([\dT.]+Z)$/.exec(name) ?? [];
   const timeMs = parseTime(time);
@@ -99,7 +121,7 @@ export function snapshotName(folder: string, { index, timeMs, id }: SnapshotName
   return `${folder}/snapshots/${digits(index)}-${timeText(timeMs)}-${id}`;
 }
 
-/** Undefined: not an object of ours. */
+/** Parses the name of a snapshot. Returns undefined if it is not one. */
 export function parseSnapshotName(name: string): SnapshotName | undefined {
   const [, index, time = '', id = ''] = /^(\d{16})-([\dT.]+Z)-(\w+)$/.exec(name) ?? [];
   const timeMs = parseTime(time);
@@ -114,7 +136,7 @@ export function digestsName(folder: string, { index, timeMs }: MarkName): string
   return `${folder}/digests/${digits(index)}-${timeText(timeMs)}`;
 }
 
-/** Undefined: not an object of ours. */
+/** Parses the name of a digests object. Returns undefined if it is not one. */
 export function parseDigestsName(name: string): MarkName | undefined {
   const [, index, time = ''] = /^(\d{16})-([\dT.]+Z)$/.exec(name) ?? [];
   const timeMs = parseTime(time);
@@ -125,7 +147,7 @@ export function jumpName(folder: string, { fromMs, index, toMs }: ClockJump): st
   return `${folder}/jumps/${digits(index)}-${timeText(fromMs)}-${timeText(toMs)}`;
 }
 
-/** Undefined: not an object of ours. */
+/** Parses the name of a clock jump object. Returns undefined if it is not one. */
 export function parseJumpName(name: string): ClockJump | undefined {
   const [, index, from = '', to = ''] = /^(\d{16})-([\dT.]+Z)-([\dT.]+Z)$/.exec(name) ?? [];
   const [fromMs, toMs] = [parseTime(from), parseTime(to)];
@@ -133,7 +155,7 @@ export function parseJumpName(name: string): ClockJump | undefined {
   return { index: Number(index) as Index, fromMs, toMs };
 }
 
-/** A moment, as users write it. */
+/** Formats a time in ISO 8601, as users write it. */
 export function textOf(timeMs: number): string {
   return new Date(timeMs).toISOString();
 }

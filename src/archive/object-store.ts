@@ -1,25 +1,32 @@
-/** An object that was read, with a tag that changes with its content. */
+/** An object's contents, with a tag that changes whenever the contents do. */
 export interface StoredObject {
   readonly bytes: Buffer;
   readonly tag: string;
 }
 
 /**
- * Where an archive lies: a directory, or a bucket. It holds objects by name. Names have folders, separated by `/`. An object is there
- * as a whole or not at all.
+ * The storage backend of an archive: a directory or a bucket. Object names are paths separated by
+ * `/`. Writes are atomic, so a partial object is never visible.
  */
 export interface ObjectStore {
-  /** The store has refused the condition of a `replace`, which compares first and writes then. */
+  /**
+   * Set if the store has rejected conditional writes, so that `replace` falls back to a non-atomic
+   * compare and write.
+   */
   readonly lacksConditions?: boolean;
-  /** The names in `folder` that come after the name `after`, in the order of their characters. Names of folders end with `/`. */
+  /**
+   * Lists, in lexicographic order, the names in the directory `folder` that sort after the name
+   * `after`. Names of subdirectories end with `/`.
+   */
   list(folder: string, after?: string): AsyncIterable<string>;
-  /** Undefined: there is no such object. */
+  /** Reads an object. Resolves to undefined if it does not exist. */
   get(name: string): Promise<StoredObject | undefined>;
-  /** Stores an object, also over an older one. It survives a power cut when this resolves. */
+  /** Creates or overwrites an object. The write is durable once this resolves. */
   put(name: string, bytes: Buffer): Promise<void>;
   /**
-   * The same, if the object still has the tag `expected`. Undefined stands for an object that does not exist. Returns the new tag;
-   * undefined when somebody else has changed the object.
+   * Like `put`, but writes only if the object's tag is still `expected`. If `expected` is
+   * undefined, the object must not exist yet. Returns the new tag, or undefined if another writer
+   * has changed the object.
    */
   replace(name: string, bytes: Buffer, expected: string | undefined): Promise<string | undefined>;
   /** Removes an object, if it exists. */

@@ -1,22 +1,22 @@
 import { crc32 } from 'node:zlib';
 import type { Index } from '../base/ids.ts';
 
-/** The count and a digest of the pages of a database. */
+/** The page count and checksum of a database. */
 export interface DatabaseDigest {
-  /** It has one character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly name: string;
   readonly pages: number;
   /** CRC-32 of all pages. */
   readonly sum: number;
 }
 
-/** The databases of a server after an entry of the log, as they were in its memory. */
+/** The digests of a server's in-memory databases as of a log index. */
 export interface ServerDigests {
   readonly index: Index;
   readonly databases: readonly DatabaseDigest[];
 }
 
-/** The digest of a database whose pages come in chunks. */
+/** Computes the digest of a database from its pages, supplied in chunks. */
 export async function digestOf(
   name: string,
   pages: number,
@@ -27,12 +27,15 @@ export async function digestOf(
   return { name, pages, sum };
 }
 
-/** The name of a database that is not the same in both lists. Undefined: all are. */
+/**
+ * Returns the name of a database that differs between the two lists, or undefined if they match.
+ */
 export function firstDifference(
   some: readonly DatabaseDigest[],
   others: readonly DatabaseDigest[],
 ): string | undefined {
-  // A server has one page for a database that is deleted, or whose first transaction is not complete.
+  // Ignore single-page databases, because a server keeps one page even for a database that has been
+  // deleted or is still receiving its first transaction.
   const [these, those] = [some, others].map(
     (list) =>
       new Map(

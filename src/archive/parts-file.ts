@@ -2,10 +2,13 @@ import { closeSync, openSync, readSync, rmSync } from 'node:fs';
 import { type Page, pageBytes } from '../protocol/commands.ts';
 import { writeAll } from './whole-write.ts';
 
-/** Pages that are read at once. */
+/** The number of pages per read. */
 const pagesAtOnce = 256;
 
-/** The pages of a transaction whose last part has not come yet. They lie in a file: memory does not limit their number. */
+/**
+ * Buffers the pages of an incomplete multi-part transaction in a file, so that their number is not
+ * limited by memory.
+ */
 export class PartsFile {
   readonly #path: string;
   readonly #file: number;
@@ -25,7 +28,7 @@ export class PartsFile {
     for (const { number } of pages) this.#numbers.push(number);
   }
 
-  /** All pages in their order, some at a time. */
+  /** Yields all pages in order, in batches. */
   *pages(): Generator<readonly Page[]> {
     for (let from = 0; from < this.#numbers.length; from += pagesAtOnce) {
       const numbers = this.#numbers.slice(from, from + pagesAtOnce);

@@ -3,14 +3,14 @@ import { timeOf } from '../protocol/commands.ts';
 import type { LogName } from './names.ts';
 import type { Timeline } from './timeline.ts';
 
-/** A time of which every moment can be restored. */
+/** A time range within which any point can be restored. */
 export interface Period {
   readonly fromMs: number;
   untilMs: number;
   snapshots: number;
 }
 
-/** Part of the log without a gap. */
+/** A contiguous part of the archived log. */
 interface Span {
   readonly pieces: LogName[];
   readonly first: Index;
@@ -18,14 +18,18 @@ interface Span {
   untilMs: number;
 }
 
-/** The periods that a timeline covers, the oldest first. There are several when it has gaps. @param completeMs see `Extent` */
+/**
+ * Returns the time ranges to which a timeline can be restored, oldest first. There are several if
+ * its log has gaps.
+ * @param completeMs the timeline is known to contain every write acknowledged before this time
+ */
 export async function periodsOf(timeline: Timeline, completeMs: number): Promise<Period[]> {
   const spans = await spansOf(timeline);
   const snapshots = await timeline.snapshots();
   const periods: Period[] = [];
   for (const span of spans) {
     const inSpan = snapshots.filter(({ index }) => index >= span.first - 1 && index <= span.last);
-    // Without a snapshot only a log that begins with the first entry is of use.
+    // Without a snapshot, a span is usable only if it starts at the first log entry.
     const fromMs = span.first === 1 ? await beginningOf(timeline, span) : inSpan[0]?.timeMs;
     if (fromMs === undefined) continue;
     periods.push({ fromMs, untilMs: span.untilMs, snapshots: inSpan.length });
@@ -55,7 +59,10 @@ async function spansOf(timeline: Timeline): Promise<Span[]> {
   return spans;
 }
 
-/** The time of the first transaction. The names of the pieces only tell that of the last one in each. */
+/**
+ * Returns the time of a span's first transaction. The pieces have to be read, because a piece's
+ * name records only the time of its last transaction.
+ */
 async function beginningOf(timeline: Timeline, { pieces, untilMs }: Span): Promise<number> {
   for (const piece of pieces) {
     for (const { data, type } of (await timeline.readLog(piece))?.entries ?? []) {

@@ -1,21 +1,29 @@
 import type { PackedPiece } from './log-collector.ts';
 import { maxEntriesOfPiece, type Timeline } from './timeline.ts';
 
-/** A larger piece stays as it is: to join many of these would take as much processor time as to make them. */
+/**
+ * Only archived log objects (pieces) smaller than this are merged into larger ones. Merging pieces
+ * above this size would cost as much CPU time as creating them did.
+ */
 const smallBytes = 64 * 1024;
-/** So many pieces become one, or fewer when they have `mostBytes`. They are in memory until then. */
+/**
+ * Small pieces are held in memory and merged once there are this many, or once their total size
+ * reaches `mostBytes`.
+ */
 const mostPieces = 256;
 const mostBytes = 8 * 1024 ** 2;
 const removalsAtOnce = 8;
 
 /**
- * Joins the small pieces of some minutes to one. A restore then reads hundreds of times fewer objects.
+ * Merges several minutes' worth of small log objects (pieces) into one, which cuts the number of
+ * objects that a restore reads by a factor of hundreds.
  *
- * The new piece holds the same entries, and its name says which. So nothing is missing at any moment, whoever stops in between.
+ * The merged piece holds the same entries as the pieces that it replaces, and its name gives their
+ * index range. No entry is ever missing from the archive, even if the merge is interrupted.
  */
 export class PieceMerger {
   readonly #timeline: Timeline;
-  /** Small pieces that follow each other. */
+  /** The current run of consecutive small pieces. */
   #run: PackedPiece[] = [];
   #runBytes = 0;
   readonly #complete: PackedPiece[][] = [];
@@ -24,7 +32,7 @@ export class PieceMerger {
     this.#timeline = timeline;
   }
 
-  /** A piece has come into the archive. */
+  /** Records an uploaded piece as a candidate for merging. */
   stored(piece: PackedPiece): void {
     const isSmall = piece.bytes.length < smallBytes;
     const follows = piece.first === (this.#run.at(-1)?.last ?? Number.NaN) + 1;

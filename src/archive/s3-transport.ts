@@ -4,21 +4,27 @@ import type { NodeHttpHandler } from '@smithy/node-http-handler';
 import { UsageError } from '../base/errors.ts';
 import { loadAmazon } from './load-amazon.ts';
 
-/** A transfer may take any time as long as it moves. It fails when no byte has moved for this time. */
+/** The idle timeout. There is no limit on the duration of a transfer that keeps making progress. */
 const silenceMs = 15_000;
-/** The kernel takes megabytes of an upload at once, and nothing seems to move until a slow link has carried them. */
+/**
+ * Large uploads need a longer timeout. The kernel buffers megabytes at once, and the socket then
+ * appears idle while a slow link drains them.
+ */
 const uploadSilenceMs = 60_000;
 const largeUploadBytes = 256 * 1024;
 
 type Handle = NodeHttpHandler['handle'];
 
-/** Carries the requests of Amazon's packages: through the proxy of HTTPS_PROXY, HTTP_PROXY and NO_PROXY, and with the user's CAs. */
+/**
+ * The HTTP transport for the AWS SDK. It honors HTTPS_PROXY, HTTP_PROXY and NO_PROXY, as well as
+ * the user's CA bundle.
+ */
 export class S3Transport {
-  /** Empty: the CAs of Node.js. */
+  /** If empty, the default CAs of Node.js are used. */
   readonly #trust: { readonly ca?: Buffer };
   readonly #handlers = new Map<string, NodeHttpHandler>();
 
-  /** @throws UsageError when the file with the certificates of CAs cannot be read */
+  /** @throws UsageError if the CA bundle cannot be read */
   constructor(caFile?: string) {
     try {
       this.#trust = caFile ? { ca: readFileSync(caFile) } : {};
@@ -47,10 +53,12 @@ export class S3Transport {
     if (proxy === '') return new NodeHttpHandler({ ...limits, httpsAgent: trust });
     const options = { ...trust, keepAlive: true };
     const httpsAgent = new HttpsProxyAgent(proxy, options);
-    // The options of the agent are for the connection to the proxy. These are for the one through it.
+    // The agent applies its TLS options only to the connection to the proxy, so pass them to the
+    // tunneled connection as well.
     const connect = httpsAgent.connect.bind(httpsAgent);
     httpsAgent.connect = (request, target) => {
-      // Without this the certificate of a store that is named by its IP address would be compared with `localhost`.
+      // Check the certificate against the store's host. By default, if the store is addressed by
+      // IP, its certificate would be checked against `localhost`.
       const identify = (_: string, certificate: PeerCertificate) =>
         checkServerIdentity(target.host ?? '', certificate);
       return connect(request, Object.assign({ checkServerIdentity: identify }, target, trust));

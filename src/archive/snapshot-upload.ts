@@ -11,29 +11,42 @@ export interface SnapshotUploadDependencies {
   readonly source: LogSource;
   readonly clock: Clock;
   readonly wallClockMs: () => number;
-  /** For how long the states of the databases can be restored. */
+  /** The retention period for point-in-time restores. */
   readonly keepMs: number;
 }
 
-/** A new snapshot is due after this time, or after this part of `keepMs`: what is older than a snapshot can expire. */
+/**
+ * A new snapshot is uploaded after `longestMs`, or after the fraction `partOfKeep` of the retention
+ * period if that is shorter. Older archived data can expire only once a newer snapshot exists.
+ */
 const longestMs = 30 * 24 * 3_600_000;
 const partOfKeep = 1 / 4;
-/** A snapshot is also due when the log behind the last one is this many times as large: then a restore does not take long. */
+/**
+ * A new snapshot is also due once the log archived since the last snapshot is `largestRatio` times
+ * the size of that snapshot, and at least `smallestLogBytes`. This keeps restores fast by limiting
+ * how much log they must replay.
+ */
 const largestRatio = 2;
 const smallestLogBytes = 64 * 1024 ** 2;
-/** When the server has no new snapshot on its disk yet, this class looks again after this time. */
+/**
+ * How long to wait before checking again when an upload is due but the server has not written a new
+ * snapshot to disk.
+ */
 const againMs = 10_000;
-/** The upload of a part is repeated so often, after this pause: a store may be busy for minutes, and a snapshot may take hours. */
+/**
+ * The maximum number of attempts to upload a snapshot part, and the delay between them. Both are
+ * generous, because a store may be busy for minutes, and restarting the upload may take hours.
+ */
 const uploadAttempts = 120;
 const uploadPauseMs = 5000;
-/** So many entries before a snapshot are searched for the time of the newest transaction in it. */
+/** How many entries to search backward for the timestamp of a snapshot's last transaction. */
 const entriesForTime = 32;
 
-/** Brings snapshots into the archive. It takes those that the server has on its disk anyway. */
+/** Uploads snapshots to the archive, reusing those that the server has already written to disk. */
 export class SnapshotUpload {
-  /** A snapshot is on its way into the archive. */
+  /** Whether an upload is in progress. */
   isUploading = false;
-  /** Why the upload that is under way makes no progress. */
+  /** The error that is stalling the current upload, if any. */
   problem: string | undefined;
   readonly #deps: SnapshotUploadDependencies;
   readonly #plan: TenurePlan;
@@ -41,16 +54,19 @@ export class SnapshotUpload {
   /** The last snapshot in the archive. */
   #last: { readonly index: Index; readonly storedBytes: number };
   readonly #pauseMs: number;
-  /** The next snapshot is due at this time of day, or earlier. */
+  /** The wall-clock time by which the next snapshot is due. */
   #dueMs: number;
   #notBefore = Number.NEGATIVE_INFINITY as Instant;
-  /** The newest entry of the log in the archive. */
+  /** The index of the last archived entry. */
   #logEnd = 0 as Index;
   #logBytes = 0;
-  /** The log in the archive has a gap that ends here. Without a snapshot from behind it nothing later can be restored. */
+  /**
+   * If entries are missing from the archived log, the index at which that gap ends. Nothing after
+   * the gap can be restored until a snapshot at or after this index has been uploaded.
+   */
   #gapEnd: Index | undefined;
 
-  /** This server begins to write. */
+  /** Creates the uploader when this server starts writing to a timeline. */
   static async begin(deps: SnapshotUploadDependencies, plan: TenurePlan): Promise<SnapshotUpload> {
     const newest = (await plan.timeline.snapshots()).at(-1);
     return new SnapshotUpload(deps, plan, newest);
@@ -69,18 +85,22 @@ export class SnapshotUpload {
       Math.min(newest?.timeMs ?? Number.POSITIVE_INFINITY, deps.wallClockMs()) + this.#pauseMs;
   }
 
-  /** The log in the archive can be used up to its end. */
+  /** Whether the archived log is restorable up to its end. */
   get complete(): boolean {
     return this.#gapEnd === undefined;
   }
 
-  /** A piece of the log has come into the archive. */
+  /** Records that a log piece has been uploaded. */
   stored({ bytes, last }: PackedPiece): void {
     this.#logEnd = last;
     this.#logBytes += bytes.length;
   }
 
-  /** The log has a gap. Returns the last entry of the snapshot that closes it. The log in the archive must go on behind it. 0: the log of this server is whole. */
+  /**
+   * Schedules a snapshot upload to bridge a gap in the archived log. Returns the snapshot's last
+   * index, after which archiving must resume. Returns 0 if there is no snapshot, in which case this
+   * server still has the whole log.
+   */
   async closeGap(): Promise<Index> {
     const snapshot = await this.#deps.source.openSnapshot();
     if (snapshot === undefined) return 0 as Index;
@@ -89,7 +109,7 @@ export class SnapshotUpload {
     return snapshot.meta.index;
   }
 
-  /** Stores a snapshot if one is due. */
+  /** Uploads a snapshot if one is due. */
   async keep(): Promise<void> {
     const { clock, source } = this.#deps;
     const gapEnd = this.#gapEnd;
@@ -110,18 +130,20 @@ export class SnapshotUpload {
     }
   }
 
-  /** This server writes no more: an upload that is under way ends. */
+  /** Aborts any upload in progress, because this server has stopped writing. */
   end(): void {
     this.#isOver = true;
   }
 
   /**
-   * Another server goes on behind the newest snapshot in the archive. So a snapshot must not come before the log that leads to it. If
-   * that log is lost, the snapshot must come from behind the gap.
+   * Returns true if a snapshot at `index` should be uploaded. The next writer resumes after the
+   * latest archived snapshot, so a snapshot must not be uploaded before the log that leads up to
+   * it. If that log is lost, the snapshot must be at or after the end of the gap.
    */
   #isUseful(index: Index): boolean {
     if (this.#gapEnd !== undefined) {
-      // The chain up to a later snapshot is known when the log has reached it.
+      // A snapshot past the end of the gap must wait until the archived log reaches it, because the
+      // running hash at its index is unknown until then.
       const isReached = this.#plan.chain === undefined || index <= this.#logEnd;
       return index === this.#gapEnd || (index > this.#gapEnd && isReached);
     }
@@ -147,11 +169,14 @@ export class SnapshotUpload {
     this.#last = { index: meta.index, storedBytes };
     this.#dueMs = wallClockMs() + this.#pauseMs;
     this.#logBytes -= before;
-    // The log may have lost more meanwhile.
+    // Another gap may have opened during the upload.
     if (this.#gapEnd !== undefined && this.#gapEnd <= meta.index) this.#gapEnd = undefined;
   }
 
-  /** Undefined: the timeline has format 1. */
+  /**
+   * Returns the running hash of the archived entries up to `index`, or undefined if the timeline
+   * uses format 1.
+   */
   async #chainAt(index: Index): Promise<Chain | undefined> {
     const { chain: first, timeline } = this.#plan;
     if (first === undefined || index === this.#gapEnd) return first;
@@ -175,7 +200,10 @@ export class SnapshotUpload {
     throw new Error('another tenure has begun');
   }
 
-  /** The time of the newest transaction up to an entry. Undefined: the log of this server does not tell. */
+  /**
+   * Returns the timestamp of the latest transaction at or before `index`, or undefined if it cannot
+   * be found in this server's log.
+   */
   async #timeAt(index: Index): Promise<number | undefined> {
     for (let at = index; at > 0 && at > index - entriesForTime; at--) {
       const [entry] = (await this.#deps.source.read(at as Index, 0)).entries ?? [];

@@ -9,14 +9,14 @@ import { firstDifference } from './page-digests.ts';
 import { GapError, restorePlanned } from './restore.ts';
 import type { Timeline } from './timeline.ts';
 
-/** Lends an empty place for databases until `use` has resolved. */
+/** Calls `use` with empty temporary storage for databases. */
 export type WithFiles = <T>(use: (files: DatabaseFiles) => Promise<T>) => Promise<T>;
 
 /**
- * Compares a snapshot with the one before it, and with the log in between: both must lead to the same pages. They were made in different
- * ways, and often by different servers.
- * @returns false when no log leads to the snapshot
- * @throws Failure when an object is missing or damaged, or the pages differ
+ * Verifies a snapshot by replaying the log from the previous snapshot, which must produce the same
+ * pages. The two were created independently, and often by different servers.
+ * @returns false if no archived log leads up to the snapshot
+ * @throws Failure if an object is missing or corrupt, or the pages differ
  */
 export async function compareSnapshot(
   timeline: Timeline,
@@ -49,7 +49,8 @@ export async function compareSnapshot(
     );
   } catch (error) {
     if (!(error instanceof GapError)) throw error;
-    // A timeline of format 1 has gaps where the store was away. One of format 2 has lost objects.
+    // In archive format 1, a gap in the log can result from an outage of the store, and is not an
+    // error. In format 2, a gap means that objects were lost.
     const hasChain = (await timeline.describeSnapshot(snapshot)).chain !== undefined;
     if (hasChain && !error.isAtStart) throw error;
     return false;

@@ -1,9 +1,12 @@
 import { writevSync } from 'node:fs';
 
-/** Linux takes at most 1024 buffers in one call. */
+/** Linux accepts at most 1024 buffers per call. */
 const buffersAtOnce = 1024;
 
-/** Writes buffers one behind the other. A call may write only a part, for example when the disk becomes full: the next one then fails. */
+/**
+ * Writes the buffers consecutively, and continues after a short write. If a write was short because
+ * the disk is full, the next one throws.
+ */
 export function writeAll(file: number, buffers: readonly Uint8Array[], position: number): void {
   const rest = [...buffers];
   for (let [next, at] = [0, position]; next < rest.length; ) {

@@ -7,20 +7,23 @@ import type { LeaseDependencies } from './writer-lease.ts';
 export interface ArchiveWriterDependencies extends LeaseDependencies, DigestUploadDependencies {
   readonly source: LogSource;
   /**
-   * Asks the leader for its newest entry: everything that was acknowledged before the question has at most this index. Rejects when
-   * the leader does not answer, or does not know the question.
+   * Asks the leader for its latest index, which covers every write acknowledged before the request.
+   * Rejects if the leader does not respond or does not support the request.
    */
   readonly newestEntry: () => Promise<Index>;
-  /** Whether all members can continue an archive of format 2. */
+  /** Checks whether all members support archive format 2. */
   readonly membersKnowFormat: () => Promise<boolean>;
-  /** Called when this server begins a timeline after another one. */
+  /** Called when this server starts a timeline other than the first. */
   readonly onTimeline: (number: number, cause: TimelineCause) => void;
   /** When this server started. */
   readonly startedAt: Instant;
-  /** After this time a new entry is in the archive, if the archive answers quickly. */
+  /** The target delay until a new entry is archived, assuming a responsive store. */
   readonly intervalMs: number;
-  /** For how long the states of the databases can be restored. */
+  /** The retention period for point-in-time restores. */
   readonly keepMs: number;
-  /** How long a message between servers takes usually. It is of use only while a C server leads. */
+  /**
+   * The typical latency of a message between servers. Used only when the leader runs the C
+   * implementation of dqlite.
+   */
   readonly latencyMs: number;
 }

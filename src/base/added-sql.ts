@@ -1,4 +1,4 @@
-/** The SQL functions that the default engine has beyond those of plain SQLite: see src/sql/functions. */
+/** The SQL functions that the default engine adds to stock SQLite (see src/sql/functions). */
 export const addedFunctionNames: readonly string[] = [
   'libsql_vector_idx',
   'regexp',
@@ -14,5 +14,5 @@ export const addedFunctionNames: readonly string[] = [
   'vector_extract',
 ];
 
-/** The same for table-valued functions. */
+/** The table-valued functions that the default engine adds. */
 export const addedTableFunctionNames: readonly string[] = ['generate_series', 'vector_top_k'];

@@ -1,18 +1,22 @@
 /**
- * Where a server listens, in the form that `net.connect` and `Server.listen` take. A path that starts with a zero byte is
- * an abstract unix socket of Linux.
+ * A socket address in the form that `net.connect` and `Server.listen` accept. A path that starts
+ * with a NUL byte is a Linux abstract Unix socket.
  */
 export type Endpoint = { readonly host: string; readonly port: number } | { readonly path: string };
 
-/** The port when an address has none. The tools of C dqlite use the same default. */
+/** The port for an address that does not specify one. The C dqlite tools use the same default. */
 const DEFAULT_PORT = 8080;
 
-/** The longest name of an abstract unix socket. The kernel allows 108 bytes, and the first is the zero byte. */
+/**
+ * The maximum length of an abstract socket name. The kernel allows 108 bytes, including the leading
+ * NUL.
+ */
 const ABSTRACT_NAME_LIMIT_BYTES = 107;
 
 /**
- * Parses `host:port`, `[v6]:port`, `host` or `@name` (an abstract unix socket); undefined for anything else. Use the result
- * only to connect or to listen. To find out whether two addresses are the same server, compare the strings themselves.
+ * Parses `host:port`, `[v6]:port`, `host` or `@name` (an abstract Unix socket). Returns undefined
+ * for anything else. Use the result only to connect or listen. To check whether two addresses refer
+ * to the same server, compare the original strings.
  */
 export function parseAddress(address: string): Endpoint | undefined {
   if (address.startsWith('@')) {
@@ -27,7 +31,7 @@ export function parseAddress(address: string): Endpoint | undefined {
   return port >= 1 && port <= 65535 ? { host, port } : undefined;
 }
 
-/** Whether only programs on the same machine can reach an address. */
+/** Returns true if the address is reachable only from this machine. */
 export function isLocal(address: string): boolean {
   const endpoint = parseAddress(address);
   if (endpoint === undefined) return false;
@@ -35,14 +39,14 @@ export function isLocal(address: string): boolean {
 }
 
 /**
- * Where a client with this address and port comes from: its IPv4 address, or the first half of its IPv6 address, because one
- * machine usually has the whole second half for itself.
+ * Returns the network that a client at `ip:port` connects from: its IPv4 address, or the /64 prefix
+ * of its IPv6 address, since one machine usually owns a whole /64.
  */
 export function networkOf(address: string): string {
   return networkOfHost(address.replace(/:\d+$/, ''));
 }
 
-/** The same for an IP address without a port. */
+/** Like `networkOf`, for an IP address without a port. */
 export function networkOfHost(ip: string): string {
   const host = ip.replace(/^::ffff:(?=.*\.)/i, '');
   if (!host.includes(':') || host.includes('.')) return host;

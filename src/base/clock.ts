@@ -1,16 +1,19 @@
 import type { Instant } from './ids.ts';
 
-/** A callback that runs later. */
+/** A handle to a scheduled callback. */
 export interface Timer {
-  /** Prevents the call. Does nothing after it has run. */
+  /** Cancels the callback. Has no effect if it has already run. */
   cancel(): void;
 }
 
-/** The only source of time. A server uses the timers of Node.js; tests use a clock that they move forward themselves. */
+/**
+ * The sole source of time. Servers use Node.js timers, and tests use a fake clock that they advance
+ * manually.
+ */
 export interface Clock {
   now(): Instant;
-  /** Calls `run` once, after `delayMs` or a little later. */
+  /** Calls `run` once, after at least `delayMs`. */
   after(delayMs: number, run: () => void): Timer;
-  /** Calls `run` in the next turn of the event loop. Network and disk events that are ready now are handled first. */
+  /** Calls `run` in the next turn of the event loop, after any pending I/O events. */
   nextTurn(run: () => void): void;
 }

@@ -1,9 +1,9 @@
-// biome-ignore lint/correctness/noUnresolvedImports: its types declare the default export where the rule does not look
+// biome-ignore lint/correctness/noUnresolvedImports: the rule misses the default export in the package's types
 import xxhash, { type XXHashAPI } from 'xxhash-wasm';
 
 let hashing: Promise<XXHashAPI> | undefined;
 
-/** Loads the xxhash library, once. */
+/** Loads the xxhash library on first use. */
 export function loadHashing(): Promise<XXHashAPI> {
   hashing ??= xxhash();
   return hashing;

@@ -1,23 +1,26 @@
-/** What a histogram has counted. Plain data, which may cross to another thread. */
+/** A snapshot of a histogram, as plain data that can be sent to another thread. */
 export type HistogramCounts = {
-  /** The longest time that each bucket counts, in milliseconds. The last is Infinity. */
+  /** The inclusive upper bound of each bucket, in milliseconds. The last is Infinity. */
   readonly limitsMs: readonly number[];
-  /** How many times fell into each bucket. */
+  /** The number of samples in each bucket. */
   readonly counts: readonly number[];
-  /** The sum of all times. */
+  /** The sum of all samples. */
   readonly sumMs: number;
 };
 
 /**
- * Counts how long something took, in fixed buckets. It needs some nanoseconds and no memory for each time, so it may stand on
- * the way of every request.
+ * A latency histogram with fixed buckets. Recording a sample takes nanoseconds and does not
+ * allocate, so it is safe on the request path.
  */
 export class Histogram {
   readonly #limitsMs: Float64Array;
-  /** One number for each bucket, and the sum of all times. */
+  /** The count of each bucket, followed by the sum of all samples. */
   readonly #numbers: Float64Array;
 
-  /** @param limitsMs the longest time of each bucket, in rising order. Longer times fall into one more bucket. */
+  /**
+   * @param limitsMs the upper bounds of the buckets, in ascending order. An overflow bucket is
+   * added automatically
+   */
   constructor(limitsMs: readonly number[]) {
     this.#limitsMs = Float64Array.of(...limitsMs, Number.POSITIVE_INFINITY);
     this.#numbers = new Float64Array(limitsMs.length + 2);
@@ -39,7 +42,7 @@ export class Histogram {
   }
 }
 
-/** Buckets for the times of requests: from 0.1 ms to 10 s. */
+/** The bucket bounds for request latencies, from 0.1 ms to 10 s. */
 export const requestBucketsMs = [
   0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000,
 ];

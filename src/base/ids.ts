@@ -1,14 +1,23 @@
 declare const brand: unique symbol;
 type Branded<T, Name> = T & { readonly [brand]: Name };
 
-/** The position of an entry in the log. The first entry has index 1; 0 means "before the first entry". */
+/**
+ * The position of an entry in the log. The first entry has index 1; 0 means "before the first
+ * entry".
+ */
 export type Index = Branded<number, 'Index'>;
 
-/** A term of Raft: a period with at most one leader. Terms only grow (Raft paper, section 5.1). */
+/**
+ * A Raft term, during which there is at most one leader. Terms increase monotonically (Raft paper,
+ * section 5.1).
+ */
 export type Term = Branded<number, 'Term'>;
 
-/** Names a server for its whole life. An integer of 64 bits, never 0. */
+/** The permanent id of a server, a non-zero 64-bit integer. */
 export type ServerId = Branded<bigint, 'ServerId'>;
 
-/** Milliseconds, with a fraction, on a clock that never goes back. Compare only instants from the same machine. */
+/**
+ * A time on a monotonic clock, in fractional milliseconds. Instants from different machines are not
+ * comparable.
+ */
 export type Instant = Branded<number, 'Instant'>;

@@ -1,4 +1,4 @@
-/** A value that `toJson` can print. Members that are undefined are left out. */
+/** A value that `toJson` can serialize. Undefined members are omitted. */
 export type Json =
   | null
   | undefined
@@ -10,8 +10,8 @@ export type Json =
   | { readonly [key: string]: Json };
 
 /**
- * Prints JSON. Integers of any size are printed with all digits. Many JSON parsers round integers above 2^53: use one with
- * support for big integers if you need them.
+ * Serializes a value as JSON, printing integers of any size exactly. Many JSON parsers round
+ * integers above 2^53, so consumers that need them must use a parser with big integer support.
  */
 export function toJson(value: Json, indent = ''): string {
   if (value === null || value === undefined) return 'null';
@@ -30,14 +30,18 @@ export function toJson(value: Json, indent = ''): string {
   return members.length === 0 ? '{}' : `{\n${members.join(',\n')}\n${indent}}`;
 }
 
-/** A JSON string that is safe to print on a terminal and to read line by line: see `escapedBreaks`. */
+/**
+ * Serializes a string as JSON that is safe to print on a terminal and to read line by line (see
+ * `escapedBreaks`).
+ */
 export function jsonText(text: string): string {
   return escapedBreaks(JSON.stringify(text));
 }
 
 /**
- * Escapes the control characters and line separators that JSON allows in strings. Terminals obey the former, and readers such as Python's
- * `splitlines` end a line at U+0085, U+2028 and U+2029.
+ * Escapes the control characters and Unicode line separators that `JSON.stringify` leaves as they
+ * are. Terminals interpret the control characters, and functions such as Python's `splitlines`
+ * break lines at U+0085, U+2028 and U+2029.
  */
 export function escapedBreaks(json: string): string {
   return json.replace(
@@ -46,7 +50,9 @@ export function escapedBreaks(json: string): string {
   );
 }
 
-/** JSON has no infinity. Parsers read a number that is too large for a double as infinity. */
+/**
+ * JSON has no infinity, so write a number that overflows a double, which parsers read as infinity.
+ */
 function numberToken(value: number): string {
   if (Number.isFinite(value)) return String(value);
   return value > 0 ? '9e999' : '-9e999';

@@ -1,13 +1,13 @@
-/** Lets a module that is built early tell those that are built later of an event. */
+/** A list of event listeners. It lets a module notify others that are constructed after it. */
 export class Listeners {
   readonly #listeners: (() => void)[] = [];
 
-  /** Calls `listener` at each event from now on. */
+  /** Registers a listener for all future events. */
   add(listener: () => void): void {
     this.#listeners.push(listener);
   }
 
-  /** Calls the listeners, in the order in which they were added. */
+  /** Calls the listeners in registration order. */
   notify(): void {
     for (const listener of this.#listeners) listener();
   }

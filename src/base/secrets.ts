@@ -1,4 +1,4 @@
-/** Finds secrets by their form. The first group is the part that may be shown. */
+/** Patterns that match secrets. The first capture group is the part that is safe to show. */
 const secretForms = [
   /(dqlited-join:)[\w-]+/g,
   /(authorization\W{1,6}(?:Basic|Bearer) )[^\s"']+/gi,
@@ -8,7 +8,10 @@ const secretForms = [
   /(-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----)[^-]+/g,
 ];
 
-/** A text for a log or a message: without tokens, passwords in URLs and headers, hashes of passwords, and private keys. */
+/**
+ * Redacts tokens, passwords in URLs and headers, password hashes and private keys from a log line
+ * or message.
+ */
 export function withoutSecrets(text: string): string {
   return secretForms.reduce((rest, form) => rest.replace(form, '$1***'), text);
 }

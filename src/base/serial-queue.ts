@@ -1,4 +1,4 @@
-/** Runs asynchronous jobs one after the other. A job that fails does not stop the next ones. */
+/** Runs asynchronous jobs one at a time, in order. A failed job does not block later ones. */
 export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 

@@ -1,12 +1,13 @@
 /**
- * The size of a chunk. With larger chunks the arena allocates less often. With smaller chunks less memory stays in use when
- * a single piece of a chunk is kept for long.
+ * The default size of the chunks of shared memory from which buffers are allocated. Larger chunks
+ * mean fewer allocations, but a single long-lived buffer keeps its entire chunk from being freed.
  */
 export const sharedChunkBytes = 1024 * 1024;
 
 /**
- * Allocates memory that several threads can read without copying it. Each piece is written once, before other threads see it.
- * Many pieces share one chunk, and the chunk is freed when no thread has a buffer in it any more.
+ * An arena of shared memory that several threads can read without copying. Each buffer is written
+ * once, before other threads see it. Many buffers share a chunk, which is freed once no thread
+ * references any of them.
  */
 export class SharedArena {
   readonly #chunkBytes: number;
@@ -17,7 +18,10 @@ export class SharedArena {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** A buffer of `size` bytes with undefined content. It starts at a multiple of 8. A large buffer gets its own chunk. */
+  /**
+   * Returns an uninitialized, 8-byte-aligned buffer of `size` bytes. A large buffer gets its own
+   * chunk.
+   */
   allocate(size: number): Buffer {
     if (size > this.#chunkBytes / 4) return Buffer.from(new SharedArrayBuffer(size));
     if (this.#end + size > this.#chunk.length) {

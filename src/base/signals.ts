@@ -1,9 +1,10 @@
-/** Holds the sources of each combined signal for as long as that signal lives. */
+/** Keeps the sources of each combined signal alive for as long as the signal itself. */
 const sourcesOf = new WeakMap<AbortSignal, readonly AbortSignal[]>();
 
 /**
- * A signal that is aborted as soon as one of `sources` is. Use it instead of `AbortSignal.any`, which holds its sources weakly in
- * Node.js 20: the garbage collector takes an `AbortSignal.timeout` among them, and the time limit never comes.
+ * Returns a signal that aborts as soon as any of `sources` does. Use this instead of
+ * `AbortSignal.any`, which in Node.js 20 holds its sources weakly, so an `AbortSignal.timeout`
+ * among them can be garbage collected and never fire.
  */
 export function anySignal(sources: readonly AbortSignal[]): AbortSignal {
   const combined = AbortSignal.any([...sources]);

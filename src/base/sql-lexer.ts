@@ -1,7 +1,10 @@
-/** SQL as a string or as bytes of UTF-8. Positions count the units of the text: UTF-16 code units or bytes. */
+/** SQL as a string or as UTF-8 bytes. Positions are in UTF-16 code units or bytes, respectively. */
 export type SqlText = string | Uint8Array;
 
-/** `word`: a keyword or a name without quotes. `name`: a name in quotes or brackets. `symbol`: any other single character. */
+/**
+ * A `word` is a keyword or an unquoted identifier, a `name` is a quoted or bracketed identifier,
+ * and a `symbol` is any other single character.
+ */
 export type TokenKind =
   | 'blank'
   | 'comment'
@@ -14,7 +17,7 @@ export type TokenKind =
   | 'semicolon'
   | 'symbol';
 
-/** No keyword of SQLite is longer. */
+/** The length of SQLite's longest keyword. */
 const MAX_KEYWORD_LENGTH = 'CURRENT_TIMESTAMP'.length;
 
 const END_OF_TEXT = -1;
@@ -31,7 +34,7 @@ const QUOTE = codeOf("'");
 const STAR = codeOf('*');
 const LOWER_E = codeOf('e');
 const LOWER_X = codeOf('x');
-/** The bit in which a small letter of ASCII differs from its capital. */
+/** The bit that distinguishes lower-case from upper-case ASCII letters. */
 const LOWER_CASE = 0x20;
 
 const isBlank = (code: number): boolean =>
@@ -44,15 +47,19 @@ const isInWord = (code: number): boolean => isLetter(code) || isDigit(code) || c
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
- * Reads SQL token by token, with the boundaries of SQLite's tokenizer, in linear time and without allocating. It accepts every
- * text: to refuse bad SQL is SQLite's job. The fields describe the present token.
+ * Splits SQL at the same token boundaries as SQLite's tokenizer, in linear time and without
+ * allocating. It accepts any input and leaves rejecting invalid SQL to SQLite. The fields describe
+ * the current token.
  */
 export class SqlLexer {
   kind: TokenKind = 'blank';
   start: number;
-  /** The position behind the token. */
+  /** The position just past the token. */
   end: number;
-  /** The text ends before the closing quote, bracket, line end or end of comment of this token. */
+  /**
+   * Whether the input ends before this token's closing quote, bracket, newline or comment
+   * terminator.
+   */
   isUnclosed = false;
   readonly #sql: SqlText;
 
@@ -62,7 +69,10 @@ export class SqlLexer {
     this.end = offset;
   }
 
-  /** Goes to the next token that is no blank and no comment. False at the end of the text, where the token is an empty blank. */
+  /**
+   * Advances to the next token, skipping whitespace and comments. Returns false at the end of the
+   * input, where the token is an empty `blank`.
+   */
   next(): boolean {
     while (this.nextOfAnyKind()) {
       if (this.kind !== 'blank' && this.kind !== 'comment') return true;
@@ -70,7 +80,7 @@ export class SqlLexer {
     return false;
   }
 
-  /** Like `next`, but stops at blanks and comments, too. */
+  /** Like `next`, but also stops at whitespace and comments. */
   nextOfAnyKind(): boolean {
     this.start = this.end;
     this.isUnclosed = false;
@@ -79,7 +89,10 @@ export class SqlLexer {
     return hasToken;
   }
 
-  /** Whether the token is this keyword, in any letter case, or this symbol. @param expected in capitals */
+  /**
+   * Returns true if the token is this keyword (ignoring case) or symbol.
+   * @param expected in upper case
+   */
   is(expected: string): boolean {
     if (this.end - this.start !== expected.length) return false;
     for (let i = 0; i < expected.length; i++) {
@@ -90,12 +103,12 @@ export class SqlLexer {
     return true;
   }
 
-  /** The token as it is written. */
+  /** Returns the source text of the token. */
   text(): string {
     return this.#slice(this.start, this.end);
   }
 
-  /** The token in capitals if it is a word that could be a keyword. Otherwise empty. */
+  /** Returns the token in upper case if it could be a keyword, and an empty string otherwise. */
   keyword(): string {
     if (this.kind !== 'word' || this.end - this.start > MAX_KEYWORD_LENGTH) return '';
     let word = '';
@@ -107,7 +120,7 @@ export class SqlLexer {
     return word;
   }
 
-  /** The token without its quotes. */
+  /** Returns the token without its quotes. */
   unquoted(): string {
     if (this.kind !== 'name' && this.kind !== 'string') return this.text();
     const quote = String.fromCharCode(this.#at(this.start));
@@ -116,8 +129,11 @@ export class SqlLexer {
   }
 
   /**
-   * For a text that arrives in chunks. Returns a few units that stand for the present token, which is the last of its chunk and no closed comment: a
-   * lexer that reads them before the next chunk finds the same kind of token, with the same end. So no chunk is read twice.
+   * Returns a short stand-in for the current token, as code units, for use when the token may
+   * continue in the next chunk of input. Scanning the stand-in leaves the lexer in the same state
+   * as scanning the whole token, so the caller can prepend it to the next chunk instead of
+   * rescanning a long token. The current token must be the last in its chunk, and must not be a
+   * comment that has already ended.
    */
   equivalentPrefix(): number[] {
     const units = (from: number, to: number): number[] =>
@@ -143,7 +159,7 @@ export class SqlLexer {
     }
   }
 
-  /** Sets `end` behind the token that begins here. */
+  /** Scans the token at `start`, sets `end`, and returns the token's kind. */
   #scan(start: number): TokenKind {
     const first = this.#at(start);
     const second = this.#at(start + 1);
@@ -209,7 +225,7 @@ export class SqlLexer {
     }
   }
 
-  /** SQLite takes the variables of Tcl for parameters: `$a::b(any;text)`. */
+  /** SQLite accepts Tcl variable syntax in parameters, such as `$a::b(any;text)`. */
   #scanParameter(): TokenKind {
     this.#readWhile((code) => isInWord(code) || code === COLON, 'parameter');
     if (this.end === this.start + 1 || !this.#skip(OPEN)) return 'parameter';
@@ -248,14 +264,14 @@ export class SqlLexer {
 
   #slice(start: number, end: number): string {
     const sql = this.#sql;
-    // A decoder refuses bytes in shared memory, so they are copied.
+    // Copy the bytes, because TextDecoder rejects shared memory.
     return typeof sql === 'string'
       ? sql.slice(start, end)
       : decoder.decode(Uint8Array.from(sql.subarray(start, end)));
   }
 }
 
-/** The position of a character of ASCII from `from` on, or -1. */
+/** Returns the position of an ASCII character at or after `from`, or -1. */
 export function indexIn(sql: SqlText, character: string, from: number): number {
   return typeof sql === 'string'
     ? sql.indexOf(character, from)

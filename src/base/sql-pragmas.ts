@@ -1,11 +1,11 @@
-/** Pragmas whose argument is written into the database that they name. */
+/** The pragmas that store their argument in the database. */
 export const storedPragmas: ReadonlySet<string> = new Set([
   'application_id',
   'schema_version',
   'user_version',
 ]);
 
-/** The pragmas whose rows SQLite takes from its cached schema while it compiles them. */
+/** The pragmas whose results SQLite computes from its cached schema at prepare time. */
 export const schemaPragmas: ReadonlySet<string> = new Set([
   'foreign_key_check',
   'foreign_key_list',
@@ -19,7 +19,10 @@ export const schemaPragmas: ReadonlySet<string> = new Set([
 
 export const integrityPragmas: ReadonlySet<string> = new Set(['integrity_check', 'quick_check']);
 
-/** Pragmas whose argument names a table or concerns the database, and so changes nothing about the connection. */
+/**
+ * The pragmas that do not change the state of the connection, even when given an argument. Their
+ * argument either names a table or affects the database itself.
+ */
 export const databasePragmas: ReadonlySet<string> = new Set([
   ...storedPragmas,
   ...schemaPragmas,

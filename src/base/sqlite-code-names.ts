@@ -1,4 +1,4 @@
-/** The names of SQLite's result codes, from 1 on, without SQLITE_. */
+/** The names of SQLite's primary result codes, starting at 1, without the SQLITE_ prefix. */
 const baseNames = [
   'ERROR',
   'INTERNAL',
@@ -28,7 +28,10 @@ const baseNames = [
   'NOTADB',
 ];
 
-/** What follows the name in extended codes that statements can cause. Their second byte counts from 1 on. */
+/**
+ * The name suffixes of the extended result codes that statements can produce, by primary code. An
+ * extended code is `primary + 256 * n`, and its suffix is at index `n - 1`.
+ */
 const extensions: { readonly [base: string]: readonly string[] } = {
   ERROR: ['MISSING_COLLSEQ', 'RETRY', 'SNAPSHOT'],
   ABORT: ['', 'ROLLBACK'],
@@ -49,15 +52,15 @@ const extensions: { readonly [base: string]: readonly string[] } = {
   ],
 };
 
-/** The name of a result code without its extension: SQLITE_CONSTRAINT for 2067. */
+/** Returns the name of the primary result code, such as SQLITE_CONSTRAINT for 2067. */
 export function baseCode(code: number): string {
   return `SQLITE_${baseNames[(code & 0xff) - 1] ?? 'ERROR'}`;
 }
 
-/** The name of an extended result code: SQLITE_CONSTRAINT_UNIQUE for 2067. */
+/** Returns the name of the extended result code, such as SQLITE_CONSTRAINT_UNIQUE for 2067. */
 export function extendedCode(code: number): string {
   const base = baseCode(code);
-  // The codes of dqlite itself, such as 1005, have no name of SQLite's, and so no extension.
+  // dqlite's own codes, such as 1005, have no SQLite name and therefore no suffix.
   const extension = extensions[baseNames[(code & 0xff) - 1] ?? '']?.[(code >> 8) - 1];
   return extension ? `${base}_${extension}` : base;
 }

@@ -1,13 +1,14 @@
 /**
- * Makes a text safe to print in one line on a terminal. Use it for text from outside, such as names, addresses and messages
- * of servers. Control characters could move the cursor or hide other output: they become escapes like \u001b.
+ * Escapes control characters (as in \u001b), so that a string prints safely on one terminal line.
+ * Use it for untrusted strings such as names, addresses and server messages, which could otherwise
+ * move the cursor or hide other output.
  */
 export function escaped(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the expression has to match control characters
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, escapeOf);
 }
 
-/** Makes a text of several lines safe to print on a terminal: like `escaped`, but line feeds and tabs stay. */
+/** Like `escaped`, but preserves newlines and tabs. */
 export function escapedLines(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the expression has to match control characters
   return text.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g, escapeOf);

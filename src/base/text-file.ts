@@ -1,6 +1,7 @@
 /**
- * The encoding that the first bytes of a text show: by a byte order mark, or by the zero bytes that UTF-16 has in every character
- * of ASCII. PowerShell writes UTF-16 with `>`. Undefined: the bytes show none.
+ * Detects an encoding from a byte order mark, or from the zero bytes that UTF-16 has in every ASCII
+ * character. PowerShell's `>` writes UTF-16. Returns undefined if the first bytes give no
+ * indication.
  */
 export function markedEncoding(
   bytes: Uint8Array,
@@ -15,9 +16,11 @@ export function markedEncoding(
 }
 
 /**
- * The text of a small file that somebody has saved with any editor: UTF-8 or UTF-16, with any line ends. The result has line feeds
- * and no byte order mark. Bytes that are no UTF-8 become U+FFFD, because they do no harm in a comment.
- * @throws Error that names the encoding, for UTF-32
+ * Decodes a small text file saved by any editor, in UTF-8 or UTF-16 and with any line endings. The
+ * result has LF line endings and no byte order mark. Invalid UTF-8 is replaced with U+FFFD rather
+ * than rejected, because the bad bytes may be in one of the file's comments, where they are
+ * harmless.
+ * @throws Error, naming the encoding, if the file is in UTF-32
  */
 export function textOfFile(bytes: Uint8Array): string {
   const encoding = markedEncoding(bytes) ?? 'utf-8';

@@ -1,4 +1,6 @@
-/** The parts of the trace, and what each part shows. The setting `--trace` and docs/tracing.md use this table. */
+/**
+ * The trace categories and their descriptions, used by the `--trace` setting and docs/tracing.md.
+ */
 export const traceParts = {
   requests: 'Every request of a client: its SQL, what it waited for, and its answer',
   sql: 'Every statement that SQLite has executed, and every transaction from the log that was applied to a database',
@@ -14,27 +16,27 @@ export type TracePart = keyof typeof traceParts;
 
 export const tracePartNames = Object.keys(traceParts) as TracePart[];
 
-/** The parts that `--trace 1` switches on: all parts without private data. */
+/** The categories that `--trace 1` enables: all those that contain no private data. */
 export const usualTraceParts = tracePartNames.filter((part) => part !== 'parameters');
 
 /** Writes one line of the trace. */
 export type TraceLine = (text: string) => void;
 
 /**
- * One function for each part that is on. Write `trace.disk?.(`…`)`: when the part is off, the text is not even built, so the
- * trace costs nothing.
+ * One function per enabled category. Call it as `trace.disk?.(message)`, so that a disabled
+ * category costs nothing and its message is never built.
  */
 export type Trace = { readonly [Part in TracePart]?: TraceLine | undefined };
 
-/** A trace with all parts off. */
+/** A trace with all categories disabled. */
 export const noTrace: Trace = {};
 
-/** `1 page`, `2 pages`. */
+/** Formats a count with a singular or plural noun, such as `1 page` or `2 pages`. */
 export function counted(count: number, thing: string): string {
   return `${count} ${thing}${count === 1 ? '' : 's'}`;
 }
 
-/** A duration as the trace shows it: `0.270 ms`. */
+/** Formats a duration for the trace, such as `0.270 ms`. */
 export function milliseconds(duration: number): string {
   return `${duration.toFixed(3)} ms`;
 }

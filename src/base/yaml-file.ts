@@ -1,21 +1,28 @@
 import { isNode, isScalar, LineCounter, parseDocument, visit } from 'yaml';
 
-/** A file of YAML that an operator has written. */
+/** A parsed YAML file written by an operator. */
 export interface YamlFile {
-  /** The top node. Null: the file has only comments. */
+  /** The root node, or null if the file contains only comments. */
   readonly contents: unknown;
-  /** Why the file cannot be used. `what` has no text of the file, which may hold a password. */
+  /**
+   * The first error in the file, if any. Its description (`what`) never quotes the file, because
+   * the file may contain passwords.
+   */
   readonly mistake: { readonly line: number; readonly what: string } | undefined;
-  /** The line on which a node begins. */
+  /** Returns the line on which a node starts. */
   lineOf(node: unknown): number;
 }
 
-/** Parses YAML, also with the blanks that editors and web pages put in: tabs before a line, and no-break spaces. */
+/**
+ * Parses YAML, tolerating the whitespace that editors and web pages introduce: leading tabs and
+ * no-break spaces.
+ */
 export function parseYaml(written: string): YamlFile {
   const spaced = written
     .replace(/^[ \u00a0]+/gm, (blanks) => ' '.repeat(blanks.length))
     .replace(/([:,{[])\u00a0/g, '$1 ');
-  // Beside lines that begin with spaces, the depth of a tab is unknown.
+  // Replace each leading tab with two spaces, unless the file also has lines indented with spaces.
+  // In that case the intended width of a tab is unknown, so the tabs are left alone.
   const text = /^ +[^\s#]/m.test(spaced)
     ? spaced
     : spaced.replace(/^\t+/gm, (tabs) => '  '.repeat(tabs.length));
@@ -39,13 +46,13 @@ export function parseYaml(written: string): YamlFile {
   return { contents: document.contents, mistake, lineOf };
 }
 
-/** The text of a scalar, exactly as it stands in the file. A conversion to a number could round it. */
+/** Returns a scalar's text exactly as written, since converting it to a number could round it. */
 export function scalarText(node: unknown): string | undefined {
   if (!isScalar(node) || node.value === null) return undefined;
   return typeof node.value === 'string' ? node.value : (node.source ?? String(node.value));
 }
 
-/** YAML would take these characters for a part of a name or a path. */
+/** Detects stray characters that YAML would silently accept as part of a name or path. */
 function mistakeIn(text: string): string | undefined {
   if (text.includes('\ufffd')) return 'this is no UTF-8: save the file as UTF-8';
   if (/^[“”„‘’]/.test(text)) return 'an editor has put in typographic quotes: write " instead';

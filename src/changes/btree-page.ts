@@ -4,14 +4,15 @@ import { readRowid, readVarint, varintBytes } from './varint.ts';
 
 // https://www.sqlite.org/fileformat2.html#b_tree_pages
 //
-// A tree with rowids has its rows in the leaves. The tree of an index or of a table WITHOUT ROWID has records in interior pages, too: between the
-// children. A record that is too long for its cell goes on in a chain of overflow pages, each of which begins with the number of the next.
+// A rowid table stores its rows only in leaves. An index or WITHOUT ROWID table also stores records
+// in interior pages, between the child pointers. A record that is too large for its cell spills
+// into a chain of overflow pages, each of which starts with the number of the next.
 
 const databaseHeaderBytes = 100;
 const pageType = { interiorIndex: 2, interiorTable: 5, leafIndex: 10, leafTable: 13 } as const;
 const pageTypes: readonly number[] = Object.values(pageType);
 
-/** A page of a b-tree. The fields of a cell describe the one that `readCell` has read last. */
+/** A b-tree page. The cell fields describe the cell that `readCell` last parsed. */
 export class BtreePage {
   readonly number: number;
   readonly buffer: PageBuffer;
@@ -20,7 +21,7 @@ export class BtreePage {
   readonly cellCount: number;
   rowid: number | bigint = 0;
   recordBytes = 0;
-  /** Where the part of the record that lies in this page begins and ends. */
+  /** The byte range of the part of the record that is stored on this page. */
   localStart = 0;
   localEnd = 0;
   /** The first overflow page, or 0. */
@@ -47,7 +48,9 @@ export class BtreePage {
     }
   }
 
-  /** The child to the left of a cell. `cellCount` gives the last child. */
+  /**
+   * Returns the left child of cell `index`, or the rightmost child if `index` equals `cellCount`.
+   */
   child(index: number): number {
     const at = index === this.cellCount ? this.#header + 8 : this.#cellAt(index);
     const child = this.buffer.view.getUint32(at);
@@ -75,7 +78,10 @@ export class BtreePage {
     this.overflow = overflows ? view.getUint32(this.localEnd) : 0;
   }
 
-  /** Whether the present cells of both pages are equal. The content of overflow pages is not compared. */
+  /**
+   * Returns true if this page's current cell equals the current cell of `other`. The contents of
+   * overflow pages are not compared.
+   */
   hasSameCell(other: BtreePage): boolean {
     if (this.rowid !== other.rowid || this.recordBytes !== other.recordBytes) return false;
     if (this.overflow !== other.overflow || this.#usableBytes !== other.#usableBytes) return false;
@@ -95,7 +101,11 @@ export class BtreePage {
     return at;
   }
 
-  /** SQLite fills the last overflow page if the rest fits into the cell. */
+  /**
+   * Returns the number of bytes of the record that are stored on this page rather than in overflow
+   * pages. SQLite chooses the split so that the last overflow page is full, provided that the
+   * remainder fits in the cell.
+   */
   #localBytes(): number {
     const least = this.#share(32);
     const rest = least + ((this.recordBytes - least) % (this.#usableBytes - 4));

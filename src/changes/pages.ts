@@ -1,8 +1,14 @@
-/** One version of a database. It must stay readable until the generator that reads it has ended. */
+/**
+ * One version of a database. It must remain readable until the generator that reads it has
+ * completed.
+ */
 export interface Pages {
   readonly version: number;
   readonly pageCount: number;
-  /** Copies pages to `target` from `offset` on. Undefined: it is done. */
+  /**
+   * Copies pages into `target`, starting at `offset`. Returns undefined if the copy completed
+   * synchronously.
+   */
   copyPages(
     numbers: readonly number[],
     target: Uint8Array,
@@ -10,10 +16,17 @@ export interface Pages {
   ): Promise<unknown> | undefined;
 }
 
-/** Generators yield this between their results. A promise: await it before the next step. Undefined: a moment at which the caller may give way. */
+/**
+ * The value that a generator yields when it needs to pause rather than produce a result. A promise
+ * must be awaited before the generator is resumed. Undefined marks a point at which the caller may
+ * yield to the event loop.
+ */
 export type Wait = Promise<unknown> | undefined;
 
-/** The pages are not what the schema says. A client can cause this with `PRAGMA writable_schema`. */
+/**
+ * Thrown when the pages do not match the schema. A client can cause this with
+ * `PRAGMA writable_schema`.
+ */
 export class DamagedDatabaseError extends Error {
   override readonly name = 'DamagedDatabaseError';
 

@@ -4,13 +4,15 @@ import { readVarint, varintBytes } from './varint.ts';
 
 // https://www.sqlite.org/fileformat2.html#record_format
 
-/** How a field of a key is sorted. A collation that SQLite does not bring along counts as BINARY. */
+/**
+ * The sort order of one key field. A collation that is not built into SQLite is treated as BINARY.
+ */
 export interface FieldOrder {
   readonly collation: string;
   readonly isDescending: boolean;
 }
 
-/** The sizes of the serial types below those of blobs and texts. */
+/** The sizes of the fixed-width serial types. */
 const fixedBytes = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
 const serialType = { int64: 6, float: 7, zero: 8, one: 9, firstBlob: 12 } as const;
 
@@ -34,13 +36,13 @@ class Fields {
     return this.type > serialType.firstBlob && this.type % 2 === 1;
   }
 
-  /** NULL is sorted before numbers, these before texts, and these before blobs. */
+  /** The sort rank of the storage class: NULL, then numbers, then text, then blobs. */
   get rank(): number {
     if (this.type < serialType.firstBlob) return this.type === 0 ? 0 : 1;
     return this.isText ? 2 : 3;
   }
 
-  /** False behind the last field. */
+  /** Advances to the next field. Returns false after the last one. */
   next(): boolean {
     if (this.#nextType >= this.#headerEnd) return false;
     const length = varintBytes(this.record, this.#nextType);
@@ -68,14 +70,20 @@ class Fields {
   }
 }
 
-/** The values of a record. They do not share its memory. @throws DamagedDatabaseError */
+/**
+ * Decodes the values of a record. The values do not share memory with the record.
+ * @throws DamagedDatabaseError
+ */
 export function valuesOf(record: Buffer): SqlValue[] {
   const values: SqlValue[] = [];
   for (const fields = new Fields(record); fields.next(); ) values.push(fields.value());
   return values;
 }
 
-/** Compares the first fields of two records as SQLite does. Negative: `a` comes first. */
+/**
+ * Compares the leading fields of two records as SQLite does. The result is negative if `a` sorts
+ * first.
+ */
 export function compareRecords(a: Buffer, b: Buffer, order: readonly FieldOrder[]): number {
   const left = new Fields(a);
   const right = new Fields(b);
@@ -87,7 +95,7 @@ export function compareRecords(a: Buffer, b: Buffer, order: readonly FieldOrder[
   return 0;
 }
 
-/** Both have the same rank. */
+/** Compares two fields whose storage classes have the same sort rank. */
 function compareFields(left: Fields, right: Fields, collation: string): number {
   if (left.type < serialType.firstBlob) {
     const [a, b] = [left.value() ?? 0, right.value() ?? 0];
@@ -101,7 +109,7 @@ function compareFields(left: Fields, right: Fields, collation: string): number {
     const b = right.record[right.start + at] ?? 0;
     const difference = folds ? folded(a) - folded(b) : a - b;
     if (difference !== 0) return difference;
-    // NOCASE does not look behind a zero byte.
+    // NOCASE stops comparing at a NUL byte.
     if (folds && a === 0) break;
   }
   return leftBytes - rightBytes;

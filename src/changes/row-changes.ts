@@ -8,20 +8,26 @@ import { compareRecords } from './record.ts';
 import { rowOf } from './table-definition.ts';
 import { oldRowOf, type TablePair } from './table-pair.ts';
 
-/** Two versions of a database. */
+/** The two versions of a database to compare. */
 export interface Comparison {
   readonly before: DatabaseFile;
   readonly after: DatabaseFile;
-  /** Undefined: nothing is known to be unchanged. */
+  /**
+   * Identifies the subtrees that contain changed pages. If undefined, every page has to be
+   * compared.
+   */
   readonly marks: PageParents | undefined;
 }
 
 type Row = readonly SqlValue[];
 
-/** So many bytes of changes wait in memory for the last delete of their table. With more, the table is compared twice. */
+/**
+ * The maximum size of the inserts and updates that are buffered so that a table's deletes can be
+ * emitted first. Beyond this size, the table is compared in two passes instead.
+ */
 const mostHeldBytes = 256 * 1024;
 
-/** The changes of one table. */
+/** Yields the row changes of one table. */
 export function rowChanges(versions: Comparison, pair: TablePair): Generator<RowChange | Wait> {
   const { key, rowidColumn } = pair.definition;
   const isKeyedByRowid = key.length === 0 || rowidColumn !== undefined;
@@ -31,8 +37,9 @@ export function rowChanges(versions: Comparison, pair: TablePair): Generator<Row
 }
 
 /**
- * A key can move to another rowid, so its insert may be found before its delete. The same happens in a table WITHOUT ROWID whose order is not
- * the one that `compareRecords` knows: a collation of an application.
+ * Yields all deletes before the other changes. A primary key can move to another rowid, so in
+ * b-tree order its insert may come before its delete. The same can happen in a WITHOUT ROWID table
+ * with an application-defined collation, which `compareRecords` does not support.
  */
 function* deletesFirst(versions: Comparison, pair: TablePair): Generator<RowChange | Wait> {
   const held: RowChange[] = [];
@@ -50,7 +57,9 @@ function* deletesFirst(versions: Comparison, pair: TablePair): Generator<RowChan
   }
 }
 
-/** Merges both trees by their keys, so that rows which have only moved to another page cancel out. */
+/**
+ * Merges the old and new trees by key, so that rows that merely moved to another page cancel out.
+ */
 function* inOrderOfTree(
   { before, after, marks }: Comparison,
   pair: TablePair,
@@ -61,7 +70,9 @@ function* inOrderOfTree(
   for (;;) {
     if (marks !== undefined && pair.hasSameLayout) skipUnchanged(old, now, marks);
     if (old.subtree !== 0 || now.subtree !== 0) {
-      // An unmarked subtree may still turn up on the other side, below the marked one.
+      // If the old subtree contains changed pages, descend into it first. The subtree under the
+      // other cursor may be unchanged and turn up among its descendants, in which case both cursors
+      // can skip that subtree without reading it.
       const entersOld = now.subtree === 0 || marks?.isMarked(old.subtree);
       yield* (entersOld ? old : now).enter();
       continue;
@@ -97,7 +108,11 @@ function skipUnchanged(old: Cursor, now: Cursor, marks: PageParents): void {
   }
 }
 
-/** Negative: the old cell comes first. Undefined: the records decide. */
+/**
+ * Compares two cells by rowid. The result is negative if the old cell sorts first. Returns
+ * undefined if the b-tree has no rowids, in which case the caller must compare the cells' records
+ * instead.
+ */
 function orderOf(old: BtreePage | undefined, now: BtreePage | undefined): number | undefined {
   if (old === undefined) return 1;
   if (now === undefined) return -1;
@@ -110,7 +125,11 @@ function* orderOfRecords(old: Cursor, now: Cursor, pair: TablePair): Generator<W
   return compareRecords(oldRecord, newRecord, pair.definition.order ?? []);
 }
 
-/** For two rows at the same place of the tree. Their keys can still differ: under the same rowid, or as 'a' and 'A' with NOCASE. */
+/**
+ * Returns the changes between an old and a new row that sort equal in the b-tree. Their primary
+ * keys can still differ, in which case the result is a delete and an insert. For example, a row can
+ * keep its rowid but change its key, and the keys 'a' and 'A' sort equal under NOCASE.
+ */
 function updateOf(pair: TablePair, old: Row, now: Row, rowid: bigint): RowChange[] {
   if (!pair.definition.key.every((index) => isSameValue(old[index], now[index]))) {
     return [changeOf(pair, old, undefined, rowid), changeOf(pair, undefined, now, rowid)];
@@ -127,7 +146,8 @@ function changeOf(
 ): RowChange {
   const row = now ?? old ?? [];
   const key = definition.key.map((index) => row[index] ?? null);
-  // SQLite allows any number of rows with a NULL in a primary key that is not the rowid.
+  // SQLite allows NULL in a primary key unless the key is the rowid, and any number of rows may
+  // have such a key. A key that contains NULL therefore does not identify a row.
   const hasKey = key.length > 0 && !key.includes(null);
   const hasOwnRowid = definition.order === undefined && definition.rowidColumn === undefined;
   const change = {

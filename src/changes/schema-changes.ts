@@ -6,20 +6,26 @@ import { columnChangesOf, type TablePair, unalteredPair } from './table-pair.ts'
 import { mentions } from './table-text.ts';
 import { foldedName, tokensOf } from './tokens.ts';
 
-/** The way from one schema to another, in an order in which a copy can follow it. */
+/**
+ * The steps that migrate one schema to another, in an order in which a downstream copy of the
+ * database can apply them.
+ */
 export interface SchemaPlan {
-  /** Drops, altered tables and new tables. */
+  /** The changes to apply before the row changes: drops, table alterations and new tables. */
   readonly beforeRows: readonly SchemaChange[];
-  /** The tables whose rows are to be compared. */
+  /** The tables whose rows must be compared. */
   readonly pairs: readonly TablePair[];
-  /** New indexes, views and triggers: the old rows may not fit a new unique index. */
+  /**
+   * New indexes, views and triggers. They come last because the old rows might violate a new unique
+   * index.
+   */
   readonly afterRows: readonly SchemaChange[];
 }
 
-/** Each may depend on those before it. */
+/** The object types in dependency order. */
 const types = ['table', 'index', 'view', 'trigger'] as const;
 
-/** The plan that fills an empty database. */
+/** Plans the creation of these objects in an empty database. */
 export function* planCreation(entries: readonly SchemaEntry[]): Generator<Wait, SchemaPlan> {
   const creates = entries
     .filter(({ isInternal }) => !isInternal)
@@ -32,7 +38,11 @@ export function* planCreation(entries: readonly SchemaEntry[]): Generator<Wait, 
   return ordered(creates, pairs);
 }
 
-/** The plan between two versions. It includes the fallbacks for copies that have only some of the tables: see `Scope`. */
+/**
+ * Plans the schema migration between two versions of a database. The plan includes fallbacks, which
+ * recreate a table in downstream copies that lack the other tables needed to alter it (see
+ * `Scope`).
+ */
 export function* planSchemaChanges(
   before: readonly SchemaEntry[],
   after: readonly SchemaEntry[],
@@ -57,7 +67,7 @@ export function* planSchemaChanges(
       yield;
     }
   }
-  // No drop is reported for a table of SQLite, so its rows are deleted.
+  // Drops of SQLite's internal tables are not reported, so delete their rows instead.
   for (const entry of gone) {
     if (entry.isInternal && entry.hasRows) pairs.push(unalteredPair(entry, entry.root, 0));
   }
@@ -68,7 +78,10 @@ function isOrdinary({ hasRows, isInternal, shadowOf }: SchemaEntry): boolean {
   return hasRows && !isInternal && shadowOf === undefined;
 }
 
-/** The old entry for each new one that a copy neither drops nor creates. */
+/**
+ * Finds the schema objects that a downstream copy can keep rather than drop and recreate. Returns a
+ * map from each object's new schema entry to its old one.
+ */
 function keptEntries(
   before: readonly SchemaEntry[],
   after: readonly SchemaEntry[],
@@ -78,7 +91,7 @@ function keptEntries(
   const idOf = ({ name, shadowOf, sql, type }: SchemaEntry): string =>
     JSON.stringify([type, name, shadowOf, sql]);
   const oldEntries = new Map(before.map((entry) => [idOf(entry), entry]));
-  /** The renamed columns of each table or view that stays under its name. */
+  /** The tables and views that are kept under the same name, each with its renamed columns. */
   const owners = new Map<string, readonly string[]>();
   for (const {
     after: { name },
@@ -88,7 +101,9 @@ function keptEntries(
     const renamed = alteration?.renamedColumns.map(({ oldName }) => oldName) ?? [];
     if (old.name === name) owners.set(foldedName(name), renamed);
   }
-  // SQLite refuses these alterations while any view or trigger refers to something that is missing, as it may be in a copy.
+  // Renaming a table, or renaming or dropping a column, makes SQLite check the whole schema. The
+  // ALTER TABLE then fails if any view or trigger refers to a missing object, which can happen in a
+  // downstream copy that has only some of the tables.
   const checksSchema = tables.some(
     ({ alteration, needs }) =>
       needs.length > 0 ||
@@ -98,7 +113,9 @@ function keptEntries(
     const { name, shadowOf, sql, table, type } = entry;
     const old = oldEntries.get(idOf(entry));
     if (old === undefined || (checksSchema && (type === 'view' || type === 'trigger'))) continue;
-    // A dropped table or view takes along its indexes, triggers and shadow tables, even if the new one has the same.
+    // An index, trigger or shadow table can be kept only if the table or view that owns it is kept.
+    // Dropping the owner drops these objects too, so they must be recreated even if their
+    // definitions are unchanged.
     const owner = type === 'index' || type === 'trigger' ? table : shadowOf;
     const renamed = owner === undefined ? [] : owners.get(foldedName(owner));
     if (renamed === undefined || (renamed.length > 0 && mentions(tokensOf(sql), renamed))) continue;
@@ -144,7 +161,7 @@ function planForKept(
 function ordered(changes: readonly SchemaChange[], pairs: readonly TablePair[]): SchemaPlan {
   const all = (wanted: SchemaChange['op']) => inOrder(changes.filter(({ op }) => op === wanted));
   const creates = all('create');
-  // A virtual table cannot be dropped once its shadow tables are gone, so those come last here, too.
+  // Drop shadow tables last, because a virtual table cannot be dropped once they are gone.
   const drops = all('drop')
     .reverse()
     .sort((a, b) => Number('shadowOf' in a) - Number('shadowOf' in b));
@@ -155,7 +172,11 @@ function ordered(changes: readonly SchemaChange[], pairs: readonly TablePair[]):
   };
 }
 
-/** Shadow tables follow the virtual tables, which VACUUM moves to the end of the schema. */
+/**
+ * Sorts objects into creation order. A shadow table must be created after the virtual table that
+ * owns it. The order in `sqlite_schema` does not guarantee this, because VACUUM moves virtual
+ * tables to the end.
+ */
 function inOrder<T extends Pick<SchemaEntry, 'type'> & { readonly shadowOf?: string | undefined }>(
   items: readonly T[],
 ): T[] {
@@ -168,6 +189,7 @@ function changeOf(op: SchemaChange['op'], entry: SchemaEntry, scope = entry.scop
   const { name, shadowOf, sql, table, type } = entry;
   const change = { op, type, name, table, sql, ...(scope && { scope }) };
   if (shadowOf === undefined) return change;
-  // In SQLite, creating the virtual table has already created its shadow tables.
+  // Add IF NOT EXISTS, because in a downstream SQLite database CREATE VIRTUAL TABLE will already
+  // have created the shadow table.
   return { ...change, shadowOf, sql: sql.replace(/^CREATE TABLE /, '$&IF NOT EXISTS ') };
 }

@@ -2,22 +2,28 @@ import { isSameValue, type SchemaChange, type Scope, type SqlValue } from './cha
 import type { SchemaEntry } from './schema.ts';
 import { rowOf, type TableDefinition } from './table-definition.ts';
 
-/** One table in two versions. */
+/** The old and new versions of one table. */
 export interface TablePair {
   readonly name: string;
-  /** 0: the table has no rows in that version. */
+  /**
+   * The table's root pages in the old and new versions of the database. A root of 0 means that the
+   * table has no rows in that version.
+   */
   readonly oldRoot: number;
   readonly newRoot: number;
   readonly oldDefinition: TableDefinition;
   readonly definition: TableDefinition;
-  /** For each new column the index of the old one, or -1 if it was added. Undefined: the definition has not changed. */
+  /**
+   * For each column of the new version, its index in the old version, or -1 if the column was
+   * added. Undefined if the table definition is unchanged.
+   */
   readonly sources: readonly number[] | undefined;
-  /** The same record means the same row in both versions. */
+  /** Whether identical records decode to identical rows in both versions. */
   readonly hasSameLayout: boolean;
   readonly scope: Scope | undefined;
 }
 
-/** The pair of a table whose definition stays. */
+/** Pairs the old and new versions of a table whose definition is unchanged. */
 export function unalteredPair(table: SchemaEntry, oldRoot: number, newRoot: number): TablePair {
   const { name, definition, scope } = table;
   return {
@@ -32,7 +38,10 @@ export function unalteredPair(table: SchemaEntry, oldRoot: number, newRoot: numb
   };
 }
 
-/** The pair of a table that ALTER TABLE has changed. Returns undefined if the key has changed, so that rows cannot be matched. */
+/**
+ * Pairs the old and new versions of a table that was changed by ALTER TABLE. Returns undefined if
+ * the primary key changed, because the rows cannot be matched in that case.
+ */
 export function alteredPair(
   before: SchemaEntry,
   after: SchemaEntry,
@@ -61,7 +70,7 @@ export function alteredPair(
   };
 }
 
-/** The changes of a table's columns between two versions. */
+/** Lists the columns that were renamed, added or dropped between the two versions. */
 export function columnChangesOf({
   oldDefinition,
   definition,
@@ -82,7 +91,7 @@ export function columnChangesOf({
   };
 }
 
-/** A row of the old version, with the columns of the new one. */
+/** Decodes a record of the old version and maps it to the columns of the new one. */
 export function oldRowOf(pair: TablePair, record: Buffer, rowid: bigint): SqlValue[] {
   const row = rowOf(pair.oldDefinition, record, rowid);
   const { sources } = pair;
@@ -93,7 +102,10 @@ export function oldRowOf(pair: TablePair, record: Buffer, rowid: bigint): SqlVal
   });
 }
 
-/** All that decides which row a key means, as a text. */
+/**
+ * Serializes the parts of a table definition that determine row identity, so that the keys of two
+ * versions can be compared.
+ */
 function keyOf(table: TableDefinition, oldIndexOf: (index: number) => number | undefined): string {
   return JSON.stringify([
     table.key.map((index) => [oldIndexOf(index), table.columns[index]?.affinity]),

@@ -1,4 +1,4 @@
-/** Prints a duration like `2d 3h`, `4h 5m`, `6m 7s`, `42s` or `0.8s`. */
+/** Formats a duration like `2d 3h`, `4h 5m`, `6m 7s`, `42s` or `0.8s`. */
 export function duration(ms: number): string {
   if (ms < 60_000) return `${(ms / 1000).toFixed(ms < 10_000 ? 1 : 0)}s`;
   const seconds = Math.floor(ms / 1000);

@@ -1,9 +1,12 @@
 import type { Terminal } from './output/terminal.ts';
 
-/** What Ctrl-C is while a program reads single keys. */
+/** The character that Ctrl-C produces in raw mode. */
 export const CTRL_C = '\u0003';
 
-/** Calls `press` for each key, if the input is a terminal. Returns the function that gives the terminal back. */
+/**
+ * Calls `press` for each keystroke if stdin is a terminal. Returns a function that restores the
+ * terminal.
+ */
 export function readKeys({ in: input }: Terminal, press: (key: string) => void): () => void {
   if (input.isTTY !== true) return () => {};
   const take = (bytes: Buffer): void => {

@@ -10,13 +10,19 @@ import type { MemberLog } from '../protocol/responses.ts';
 import { askLocalServer, type LocalServerOptions } from './local-server.ts';
 import type { Terminal } from './output/terminal.ts';
 
-/** The fields of a status that the first release, bad6df6a, does not send. */
+/** The status fields that are missing if the server runs release 0.1.0 (commit bad6df6a). */
 type LaterField = 'protection' | 'scrub' | 'longestTurns' | 'statements';
 
-/** The status of a server of any release. During an upgrade the command is newer than the server that still runs. */
+/**
+ * The status reported by a server of any release. During an upgrade, the CLI may be newer than the
+ * running server.
+ */
 export type AnyStatus = Omit<Status, LaterField> & Partial<Pick<Status, LaterField>>;
 
-/** Asks the server on this machine about itself and about its cluster. @throws as `askLocalServer` */
+/**
+ * Fetches the local server's status and its cluster overview.
+ * @throws the same errors as `askLocalServer`
+ */
 export async function localOverview(
   options: LocalServerOptions,
   environment: Terminal['environment'],
@@ -29,14 +35,19 @@ export async function localOverview(
   return { status, cluster };
 }
 
-/** A server of the first release does not ask the other members, so the command does. That release has no TLS. */
+/**
+ * Builds the cluster overview in the CLI when the local server runs release 0.1.0 (commit
+ * bad6df6a), which cannot query the other members itself. The CLI connects to them without TLS,
+ * because that release does not support it.
+ */
 async function overviewAround(status: AnyStatus): Promise<ClusterOverview> {
   const { address, id, leader, state } = status;
   const servers = status.servers as readonly unknown[] as readonly Server[];
   const self: Report = {
     id: id as ServerId,
     address,
-    // Other members of the first release tell no version. So this one does not count as newer than they are.
+    // Leave the version empty. Other members that run the same old release report no version, and
+    // this server must not appear to be newer than they are.
     version: '',
     state: 'member',
     leader: leader && { id: leader.id as ServerId, address: leader.address },
@@ -48,7 +59,10 @@ async function overviewAround(status: AnyStatus): Promise<ClusterOverview> {
   return overviewOf({ cluster: undefined, servers, ...answers, logs, waitsBecause: undefined });
 }
 
-/** How far the logs of the members reach, if the server with this status leads. A leader of the first release tells it in no other way. */
+/**
+ * Derives the members' replication progress from a leader's status. This is the only source of that
+ * information if the leader runs release 0.1.0 (commit bad6df6a).
+ */
 export function logsInStatus(status: AnyStatus): MemberLog[] {
   if (status.state !== 'leader') return [];
   return status.servers.flatMap(({ answeredMs, followedMs, id, matchIndex, problem }) => {

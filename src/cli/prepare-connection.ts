@@ -9,9 +9,10 @@ import type { Terminal } from './output/terminal.ts';
 import type { ServersOptions } from './shared-options.ts';
 
 /**
- * Before a command with `--servers` runs: finds the server, and sets the option `dial`. Without options for TLS, a command for the
- * server on this machine uses the certificates of that server, if this user may read them.
- * @throws UsageError when the options for TLS do not fit together, or their files cannot be used
+ * Runs before each command that has `--servers`, to locate the server and set the `dial` option. If
+ * no TLS options are given and the command targets the local server, it uses that server's
+ * certificates, provided that this user can read them.
+ * @throws UsageError if the TLS options conflict, or their files are unusable
  */
 export async function prepareConnection(
   command: Command,
@@ -30,12 +31,13 @@ export async function prepareConnection(
 
 async function dialWith(files: TlsFiles | undefined, required: boolean): Promise<Dial> {
   if (files === undefined) return connectTo;
-  // Loaded only when it is needed, because it takes time.
+  // Imported on demand, because the TLS code is slow to load.
   const [{ readCredentials }, { TlsDialer }] = await Promise.all([
     import('../security/tls/credentials.ts'),
     import('../security/tls/tls-dialer.ts'),
   ]);
-  // Commands such as `watch` and the shell may run for longer than a certificate is valid.
+  // Pass the paths too, so that long-running commands such as `watch` and the shell can reload a
+  // renewed certificate.
   const credentials = { ...(await readCredentials(files)), files };
   return new TlsDialer(credentials, { required }).dial;
 }

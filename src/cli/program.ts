@@ -25,7 +25,7 @@ import { emptyProgram } from './empty-program.ts';
 import type { Terminal } from './output/terminal.ts';
 import { prepareConnection } from './prepare-connection.ts';
 
-/** The whole command line; no logic of its own. */
+/** Assembles the full CLI from its commands. */
 export function createProgram(terminal: Terminal, version: string): Command {
   const program = emptyProgram(terminal, version).hook('preAction', (_, command) =>
     prepareConnection(command, terminal.environment),

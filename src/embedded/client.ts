@@ -1,4 +1,7 @@
-/** What programs import from `dqlited`: the client library, which here can use the addon to reach `@NAME` on Node.js 20. */
+/**
+ * The entry point of the `dqlited` package. It re-exports the client library, and configures it to
+ * use dqlited's native addon for connecting to abstract Unix sockets (`@NAME`) on Node.js 20.
+ */
 import { useAbstractDial } from '../../packages/client/src/socket.ts';
 import { connectTo } from '../native/endpoints.ts';
 

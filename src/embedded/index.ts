@@ -1,6 +1,6 @@
 /**
- * What applications import from `dqlited/server`: see docs/embedding.md. The types of the package are made from the files that this
- * file names, so these files export only what belongs to the public interface.
+ * The entry point of `dqlited/server` (see docs/embedding.md). The package's type declarations are
+ * generated from the files listed here, so those files must export only the public API.
  */
 export type { EmbeddedServer, ServerEvents } from './embedded-server.ts';
 export type { LogLine } from './log-line.ts';

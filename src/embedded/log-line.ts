@@ -1,7 +1,7 @@
-/** One line of the log of a server. */
+/** An entry in a server's log. */
 export interface LogLine {
   readonly level: 'debug' | 'info' | 'warn' | 'error';
   readonly message: string;
-  /** The values that belong to the message. `err` is an Error. */
+  /** The entry's structured fields. `err`, if present, is an Error. */
   readonly fields: { readonly [name: string]: unknown };
 }

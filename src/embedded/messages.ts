@@ -3,39 +3,42 @@ import type { TlsOptions } from '../../packages/client/src/index.ts';
 import type { TestNetworkData } from '../native/test-network.ts';
 import type { LogLine } from './log-line.ts';
 
-/** What the thread of a server is started with. */
+/** The `workerData` of a server's thread. */
 export interface ServerThreadData {
-  /** The settings that the application has given, as texts. */
+  /** The settings that the application supplied, converted to strings. */
   readonly settings: { readonly [name: string]: string };
-  /** What a test can change about the server. Undefined: the server belongs to no test cluster. */
+  /** Set only if the server is part of a test cluster. */
   readonly test: TestControls | undefined;
 }
 
-/** What a test can change about a server while it runs. */
+/** Lets a test manipulate a running server's network and clock. */
 export interface TestControls {
   readonly network: TestNetworkData;
-  /** By how many milliseconds the clock of SQL was moved: one number (float64). */
+  /** A single float64: the offset in milliseconds that is added to the time that SQL sees. */
   readonly clockMovedMs: SharedArrayBuffer;
 }
 
-/** How clients reach a server. */
+/** The details that clients need to connect to a server. */
 export interface ServerEntrance {
   readonly address: string;
   readonly consoleUrl: string | undefined;
-  /** The certificates of the server, for clients in the same application. Undefined: the server speaks plain text. */
+  /**
+   * The server's certificates, for clients in the same application. Undefined if the server does
+   * not use TLS.
+   */
   readonly tls: TlsOptions | undefined;
 }
 
-/** From the thread of a server to the application. */
+/** A message from a server's thread to the application. */
 export type FromServer =
   | { readonly type: 'ready'; readonly entrance: ServerEntrance }
   | { readonly type: 'leader'; readonly address: string | undefined }
   | { readonly type: 'log'; readonly line: LogLine }
-  /** The server ends because of this error. */
+  /** The server is exiting because of this error. */
   | { readonly type: 'failed'; readonly error: Error };
 
-/** From the application to the thread of a server. */
+/** A message from the application to a server's thread. */
 export type ToServer =
   | { readonly type: 'stop' }
-  /** A client of the application connects: see `threadSocket`. */
+  /** Opens a connection for an in-process client (see `threadSocket`). */
   | { readonly type: 'connect'; readonly port: MessagePort };

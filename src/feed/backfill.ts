@@ -9,35 +9,41 @@ import { type Outcome, type Piece, requestFormats, supportOf } from './pieces.ts
 import { DamagedFeedError, decodeRecords } from './record.ts';
 import type { Segment } from './segment.ts';
 
-/** The dependencies of `Backfill`. */
 export interface BackfillDependencies {
-  /** The members without this server. */
+  /** Returns the other members of the cluster. */
   readonly others: () => readonly Server[];
   readonly dial: Dial;
   readonly folder: Pick<FeedFolder, 'newSegment'>;
   readonly historyOf: (database: string) => Promise<string>;
-  /** Called before a record of format 2 is stored. */
+  /**
+   * Called before storing a copied record that is in format 2, the newer record format, so that
+   * this server can switch to that format.
+   */
   readonly onFormat2: () => void;
-  /** Called when gaps have become smaller. */
+  /** Called after gaps have been at least partly filled. */
   readonly onFilled: () => void;
 }
 
 const connectWithinMs = 1000;
 const answerWithinMs = 10_000;
-/** A record has at least one row, which is never split. */
+/**
+ * The size limit for a response. It is effectively unlimited, because a record holds at least one
+ * whole row, however large.
+ */
 const maxAnswerBytes = 2 ** 32;
-/** The pause before gaps are tried again that no server could fill. */
+/** The delay before retrying gaps that no server could fill. */
 const retryAfterMs = 5000;
 
 /**
- * Fills the gaps of the feeds from other servers, the newest first, one segment at a time. A server does so without a reader, too: otherwise a
- * range would be lost when all servers are replaced one after another.
+ * Fills gaps in the change feeds by copying from other servers, one segment at a time and newest
+ * first. This runs even if no client is reading, because replacing all servers one by one would
+ * otherwise lose the older records.
  */
 export class Backfill {
   readonly #deps: BackfillDependencies;
   readonly #steps = new Map<FeedLog, Promise<boolean>>();
   readonly #stopping = new AbortController();
-  /** A server that has not answered is asked last. */
+  /** The servers that failed to respond. They are tried last. */
   readonly #silent = new Set<string>();
   #filling: Promise<void> | undefined;
   #retryAt = 0;
@@ -46,7 +52,9 @@ export class Backfill {
     this.#deps = deps;
   }
 
-  /** Fills these logs in the background, unless that is under way. */
+  /**
+   * Starts filling the gaps in these feeds in the background, unless that is already in progress.
+   */
   fillAll(logs: readonly FeedLog[]): void {
     if (this.#filling !== undefined || performance.now() < this.#retryAt) return;
     const incomplete = logs.filter((log) => log.gapAfter(log.floor) !== undefined);
@@ -57,8 +65,9 @@ export class Backfill {
   }
 
   /**
-   * Makes the newest gap smaller, or raises the floor above it when no server has it. Resolves with false when a server that may have it
-   * does not answer.
+   * Fills part of the newest gap in a feed. If no server has the missing range, discards the feed
+   * up to the end of the gap instead. Resolves to false if a server that may have the range is
+   * unavailable.
    */
   step(log: FeedLog): Promise<boolean> {
     let step = this.#steps.get(log);
@@ -91,7 +100,8 @@ export class Backfill {
     for (const { address, role } of this.#deps.others().toSorted((a, b) => rank(a) - rank(b))) {
       const outcome = await this.#ask(address, log, gap);
       if (outcome === 'found') return true;
-      // A spare gets no entries, and would be behind for ever.
+      // Ignore the response of a spare. A spare does not replicate the log, so it would always
+      // report that it is `behind`, and we would keep waiting for it to catch up.
       if (role !== 'spare') outcomes.add(outcome);
     }
     if (this.#stopping.signal.aborted) return false;
@@ -117,7 +127,7 @@ export class Backfill {
     }
   }
 
-  /** Copies the part of the gap that the other server has in one segment. */
+  /** Copies the newest part of the gap from another server, at most one segment at a time. */
   async #copy(connection: Connection, log: FeedLog, gap: Range): Promise<Outcome> {
     const { folder, historyOf, onFormat2 } = this.#deps;
     const history = await historyOf(log.database);
@@ -154,7 +164,10 @@ export class Backfill {
   }
 }
 
-/** Appends the records that belong to the range of `copy`. Returns whether more of them may follow. */
+/**
+ * Appends the received records that fall within the index range of the segment `copy`. Returns true
+ * if more records may follow.
+ */
 async function copyPiece(
   { records: bytes }: Piece,
   copy: Segment,

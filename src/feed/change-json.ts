@@ -12,7 +12,7 @@ import { enclosed, joined, PIECE_LENGTH, type Text } from '../formats/long-text.
 import type { StoredFormat } from './record.ts';
 import { blobMark, rawTextMark } from './value-marks.ts';
 
-/** The last event of a database. */
+/** The final event in a database's feed. */
 export interface DatabaseDrop {
   readonly op: 'drop';
   readonly type: 'database';
@@ -22,7 +22,7 @@ export interface DatabaseDrop {
 /** One element of `changes` in a line of the feed. */
 export type FeedEvent = Change | DatabaseDrop;
 
-/** An event as a record stores it. */
+/** Serializes an event as it is stored in a record. */
 export function eventJson(event: Exclude<FeedEvent, OmittedRows>, format: StoredFormat): Text {
   const valueJson = format === 1 ? plainJson : markedJson;
   if (!('type' in event)) return rowJson(event, valueJson);
@@ -56,7 +56,10 @@ function schemaJson(change: SchemaChange, valueJson: ValueJson): Text {
   return enclosed('', joined(members, ','), '}');
 }
 
-/** The names of columns as JSON, each with its colon. All rows of a table share the array of names. */
+/**
+ * Caches the column names as JSON keys, including the colon. All rows of a table share one array of
+ * names.
+ */
 const labelsByNames = new WeakMap<readonly string[], readonly string[]>();
 
 function objectJson(
@@ -95,7 +98,7 @@ function markedJson(value: SqlValue): Text {
   return enclosed(blobMark, plainJson(value), '');
 }
 
-/** A value as in the answers to SQL. */
+/** Serializes a value as in the JSON responses to SQL queries. */
 function plainJson(value: SqlValue): Text {
   if (value === null || typeof value === 'bigint') return String(value);
   if (typeof value === 'string') return shortJson(value) ?? jsonString(value);
@@ -103,7 +106,10 @@ function plainJson(value: SqlValue): Text {
   return jsonOf(typeof value === 'number' ? { type: 'float', value } : { type: 'blob', value });
 }
 
-/** Most texts are short, and printable ASCII without quotes and backslashes. Every server writes every value, so these skip the escaping. */
+/**
+ * A fast path that skips escaping for short strings of printable ASCII without quotes or
+ * backslashes. Most strings qualify, and every server serializes every value.
+ */
 function shortJson(text: string): string | undefined {
   return text.length <= PIECE_LENGTH && /^[ !#-[\]-~]*$/.test(text) ? `"${text}"` : undefined;
 }

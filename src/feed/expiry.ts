@@ -1,16 +1,23 @@
 import type { FeedLog, SegmentLimits } from './feed-log.ts';
 import type { Segment } from './segment.ts';
 
-/** How much of the feeds a server keeps. */
+/** The retention limits for a server's feeds. */
 export interface Retention {
   readonly keepMs: number;
-  /** For all databases together. */
+  /** The size limit for all databases combined. */
   readonly maxBytes: number;
 }
 
-/** A reader that comes back reads a segment from its start to find its place. */
+/**
+ * Segments are kept small, because a resuming reader scans one from the start to find its position.
+ */
 const largestSegmentBytes = 4 * 1024 * 1024;
-/** Records stay longer than they must by this share at most, and leave earlier by it when the bytes are the limit. */
+/**
+ * A segment may hold at most this fraction of the feeds' size limit, and span at most this fraction
+ * of their retention time. Segments expire as a whole, so a record may be kept too long by this
+ * fraction of the retention time, or be evicted while this fraction of the size limit is still
+ * free.
+ */
 const segmentShare = 1 / 16;
 
 export function segmentLimits({ keepMs, maxBytes }: Retention): SegmentLimits {
@@ -18,12 +25,19 @@ export function segmentLimits({ keepMs, maxBytes }: Retention): SegmentLimits {
   return { bytes, spanMs: keepMs * segmentShare };
 }
 
-/** Renaming a large table must not push all other commits out of the feeds. */
+/**
+ * Returns the size limit for the table contents that a commit stores in the feed when it renames a
+ * table, for readers that follow only the new name. Without the limit, renaming a large table would
+ * evict all other commits from the feeds.
+ */
 export function maxFallbackBytes({ maxBytes }: Retention): number {
   return maxBytes / 8;
 }
 
-/** Removes the segments that are too old, and then the oldest ones of all databases until the rest fits. */
+/**
+ * Removes expired segments, and then the oldest segments across all databases until the total is
+ * within the size limit.
+ */
 export function expire(logs: readonly FeedLog[], retention: Retention, nowMs: number): void {
   let bytes = 0;
   for (const { segments } of logs) for (const { length } of segments) bytes += length;

@@ -6,38 +6,42 @@ import { DamagedFeedError, type StoredFormat } from './record.ts';
 import type { SegmentState } from './segment.ts';
 
 /*
- * The folder `changes` of a data directory has the feeds of all databases:
+ * The `changes` subdirectory of a data directory holds the feeds of all databases:
  *
- *   1, 2, ...     the files of segments: see record.ts
+ *   1, 2, ...     the segment files (see record.ts)
  *   index.json    { "format": 1 or 2, "checksum": CRC-32 of the JSON text of `feeds`, "feeds": [StoredFeed, ...] }
  *
- * Format 2 says that records may have format 2, and that all new ones will.
+ * Format 2 means that existing records may be in format 2, and that all new ones will be.
  *
- * The index is replaced before each snapshot and checkpoint, when all bytes that it names are durable. A start removes other files, and
- * finds the later commits again while it applies the log.
+ * The index is replaced before each snapshot and checkpoint, once all data that it references is
+ * durable. On startup, unreferenced files are deleted, and later commits are recorded again as the
+ * Raft log is replayed.
  */
 
 export const indexName = 'index.json';
 
-/** The feed of one database in the index. */
+/** One database's feed, as listed in index.json. */
 export interface StoredFeed {
-  /** One character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly database: string;
-  /** The lowest index that a cursor may have. */
+  /** The lowest log index from which a reader can resume. */
   readonly floor: number;
-  /** The feed ends with the drop of its database. */
+  /** Whether the feed ended because its database was dropped. */
   readonly wasDropped: boolean;
-  /** The oldest first. */
+  /** The segments, oldest first. */
   readonly segments: readonly SegmentState[];
 }
 
-/** The content of the index. */
+/** The contents of index.json. */
 export interface FolderIndex {
   readonly format: StoredFormat;
   readonly feeds: readonly StoredFeed[];
 }
 
-/** Undefined: the folder has no index. @throws DamagedFeedError */
+/**
+ * Reads the index.json of the feed directory. Returns undefined if there is none.
+ * @throws DamagedFeedError
+ */
 export async function readIndex(folder: string): Promise<FolderIndex | undefined> {
   const text = await readOptional(join(folder, indexName));
   if (text === undefined) return undefined;
@@ -55,7 +59,7 @@ export async function readIndex(folder: string): Promise<FolderIndex | undefined
   return { format: index.format, feeds: index.feeds };
 }
 
-/** Resolves when the index is durable. */
+/** Replaces the index, and resolves once it is durable. */
 export async function writeIndex(folder: string, { feeds, format }: FolderIndex): Promise<void> {
   const checksum = crc32(JSON.stringify(feeds));
   await replace(join(folder, indexName), `${JSON.stringify({ format, checksum, feeds })}\n`);

@@ -12,13 +12,22 @@ export interface OpenFeed extends StoredFeed {
   readonly segments: readonly Segment[];
 }
 
-/** The most files of feeds that are written at a time. Thousands of feeds must not use up the file descriptors, or the threads that Node.js has for files. */
+/**
+ * The maximum number of feed files written concurrently. Thousands of feeds must not exhaust the
+ * file descriptors or the Node.js thread pool.
+ */
 const queueCount = 3;
 
-/** The folder with the feeds of a server: see folder-index.ts. A server whose databases never had a feed has none. */
+/**
+ * The directory that holds a server's feeds (see folder-index.ts). It does not exist until a
+ * database has had a feed.
+ */
 export class FeedFolder implements SegmentFolder {
   readonly onFailure: SegmentFolder['onFailure'];
-  /** The format of the index. Undefined while the folder has no feeds and no format has been chosen. */
+  /**
+   * The record format that index.json declares. Undefined while the directory has no feeds and no
+   * format has been chosen.
+   */
   format: StoredFormat | undefined;
   readonly #directory: string;
   readonly #path: string;
@@ -48,13 +57,18 @@ export class FeedFolder implements SegmentFolder {
     return done;
   }
 
-  /** A segment for the commits above `from`, of which there are none up to `to`. */
+  /**
+   * Creates an empty segment that covers the log indexes after `from`, up to and including `to`.
+   */
   newSegment({ from, mark, to }: Pick<SegmentState, 'from' | 'mark' | 'to'>): Segment {
     const empty = { bytes: 0, lastIndex: from, lastMark: mark, lastTimeMs: 0 };
     return new Segment(this, { file: ++this.#lastFile, from, to, mark, ...empty });
   }
 
-  /** Reads the index, and removes the files that it does not name. Segments whose files are missing or short are left out. */
+  /**
+   * Reads the index and deletes the files that it does not reference. Segments with missing or
+   * truncated files are skipped.
+   */
   async load(): Promise<OpenFeed[]> {
     const stored = await readIndex(this.#path).catch((error: unknown) => {
       if (!(error instanceof DamagedFeedError)) throw error;
@@ -80,7 +94,10 @@ export class FeedFolder implements SegmentFolder {
     return feeds;
   }
 
-  /** Makes the feeds durable as they are after earlier calls have ended. Reports a failure to `onFailure`, and does not reject. */
+  /**
+   * Waits for earlier saves, and then makes the current state of the feeds durable. Never rejects,
+   * but reports errors to `onFailure`.
+   */
   save(feeds: () => readonly OpenFeed[]): Promise<void> {
     this.#saved = this.#saved
       .then(() => this.#saveNow(feeds()))
@@ -90,7 +107,8 @@ export class FeedFolder implements SegmentFolder {
 
   async #saveNow(feeds: readonly OpenFeed[]): Promise<void> {
     if (feeds.length === 0 && !this.#hasFeeds) return;
-    // Segments grow meanwhile. The index must not name more than the syncs cover.
+    // Capture the segments' sizes before the fsyncs start. Segments keep growing, and index.json
+    // must not refer to bytes that the fsyncs did not cover.
     const stored = feeds.map(({ database, floor, segments, wasDropped }) => {
       return { database, floor, wasDropped, segments: segments.map(({ state }) => state) };
     });
@@ -104,7 +122,10 @@ export class FeedFolder implements SegmentFolder {
     this.#hasFeeds = feeds.length > 0;
   }
 
-  /** A file may have expired after the index was written. */
+  /**
+   * Checks that a segment's file is complete. A missing file is not an error, since it may have
+   * expired after the index was written.
+   */
   async #hasFileOf({ bytes, file }: SegmentState): Promise<boolean> {
     if (bytes === 0) return true;
     const found = await stat(this.pathOf(file)).catch(() => undefined);

@@ -5,22 +5,22 @@ import type { Server } from '../protocol/log.ts';
 import { type Support, supportOf } from './pieces.ts';
 import type { StoredFormat } from './record.ts';
 
-/** The dependencies of `FormatChoice`. */
 export interface FormatChoiceDependencies {
-  /** The members without this server. */
+  /** Returns the other members of the cluster. */
   readonly others: () => readonly Server[];
   readonly dial: Dial;
-  /** Called once, when this server begins to write format 2. */
+  /** Called once, when this server starts writing format 2. */
   readonly onUpgrade: () => void;
 }
 
 const answerWithinMs = 1000;
-/** The pause between two rounds of questions in the background. */
+/** The interval between background polls of the members. */
 const askAgainMs = 1000;
 
 /**
- * Decides in which format this server records. Members fill their gaps with each other's records, and release 0.2.0 cannot read format 2, so
- * that format begins once all members know it. There is no way back.
+ * Decides which record format this server writes. Members backfill gaps with each other's records,
+ * and release 0.2.0 cannot read format 2, so format 2 is enabled only once all members support it.
+ * The upgrade is irreversible.
  */
 export class FormatChoice {
   readonly #deps: FormatChoiceDependencies;
@@ -34,12 +34,18 @@ export class FormatChoice {
     this.#format = stored;
   }
 
-  /** The format of the next commit. Undefined until a server without stored feeds has asked the members. */
+  /**
+   * The record format for the next commit. On a server without stored feeds, it is undefined until
+   * the other members have been asked which formats they support.
+   */
   get format(): StoredFormat | undefined {
     return this.#format;
   }
 
-  /** Asks the members, unless format 2 has begun. Resolves with the format of the next commit. */
+  /**
+   * Polls the members, unless format 2 is already enabled. Resolves to the format for the next
+   * commit.
+   */
   ask(): Promise<StoredFormat> {
     if (this.#format === 2) return Promise.resolve(2);
     this.#asking ??= this.#askAll().finally(() => {
@@ -49,19 +55,19 @@ export class FormatChoice {
     return this.#asking;
   }
 
-  /** Asks in the background from time to time, until format 2 has begun. */
+  /** Starts a background poll if one is due. Has no effect once format 2 is enabled. */
   keepAsking(): void {
     if (performance.now() - this.#askedAt >= askAgainMs) void this.ask();
   }
 
-  /** Begins format 2. Call this before storing a record of that format from another member. */
+  /** Enables format 2. Call this before storing a format 2 record from another member. */
   upgrade(): void {
     if (this.#format === 2) return;
     this.#format = 2;
     this.#deps.onUpgrade();
   }
 
-  /** Resolves when no question is under way. */
+  /** Resolves once no poll is in flight. */
   async settled(): Promise<void> {
     await this.#asking;
   }
@@ -70,8 +76,9 @@ export class FormatChoice {
     const answers = await Promise.all(
       this.#deps.others().map(({ address }) => this.#askOne(address)),
     );
-    // A silent member counts as old only where there has been a sign of the older release. Otherwise a new cluster with one server down
-    // would have no typed feed.
+    // If a member does not respond, assume that it runs an older release only if this server
+    // already writes format 1. Always assuming so would hold a new cluster with one server down at
+    // format 1, which does not preserve the types of values.
     const mayBeOlder =
       answers.includes('older') || (this.#format === 1 && answers.includes('silent'));
     if (answers.includes('upgraded') || !mayBeOlder) this.upgrade();

@@ -6,10 +6,13 @@ import { indexName, readIndex } from './folder-index.ts';
 import { DamagedFeedError, decodeRecords } from './record.ts';
 import { readRecords } from './segment.ts';
 
-/** What a data directory has of the feed of one database. */
+/** A summary of one database's feed in a data directory. */
 export interface FeedReport {
   readonly database: string;
-  /** The feed has the commits behind this entry of the log, up to `to`. A start finds later ones in the log. */
+  /**
+   * The feed holds the commits whose log index is greater than `from` and at most `to`. Commits
+   * after `to` are recovered from the Raft log on startup.
+   */
   readonly from: number;
   readonly to: number;
   readonly bytes: number;
@@ -18,14 +21,15 @@ export interface FeedReport {
 const nextStep =
   'The server gets these changes from another server. If none has them, readers with older cursors get status 410';
 
-/** Reads all files of the feeds in a data directory, and changes nothing. */
+/** Verifies all feed files in a data directory without modifying anything. */
 export async function inspectFeeds(
   directory: string,
 ): Promise<{ feeds: FeedReport[]; findings: Finding[] }> {
   const folder = join(directory, changesFolderName);
   const findings: Finding[] = [];
   const note = (error: unknown, path: string, offset?: number): undefined => {
-    // A file that has expired stays in the index until the next snapshot.
+    // A missing file is not an error, because it may have expired. An expired file remains listed
+    // in index.json until the next snapshot.
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
     if (!(error instanceof DamagedFeedError)) throw error;
     findings.push({ severity: 'warning', path, offset, what: error.message, nextStep });

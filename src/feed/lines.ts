@@ -4,33 +4,39 @@ import { type Cursor, cursorText } from './cursor.ts';
 import { type Selection, type Shortfall, selectEvents } from './payload.ts';
 import { type FeedRecord, sizeOf } from './record.ts';
 
-/** How a reader wants its lines. */
+/** The output format that a reader has requested. */
 export interface LineFormat extends Selection {
-  /** Readers with the same key get the same bytes. */
+  /** Identifies the format. Readers with the same key receive identical bytes. */
   readonly key: string;
-  /** The text before and behind the JSON of a line. */
+  /** Returns the text that goes before and after a line's JSON. */
   readonly frame: (cursor: string | undefined) => readonly [opening: string, closing: string];
 }
 
-/** Lines that leave with one write. */
+/** Lines that are sent in a single write. */
 export interface Lines {
   readonly bytes: Buffer;
   readonly count: number;
 }
 
-/** The lines of some records, and where a reader is behind them. */
+/** The rendered lines of some records, and the reader's position after them. */
 export interface Batch extends Lines {
-  /** The size of the records in their file. */
+  /** The size of the records on disk. */
   readonly recordBytes: number;
-  /** Of the last whole transaction. Undefined: none ends here. */
+  /**
+   * The cursor after the last transaction that ends in this batch, or undefined if no transaction
+   * ends in it.
+   */
   readonly cursor: Cursor | undefined;
-  /** The last transaction goes on in further records. */
+  /** Whether the last transaction continues in later records. */
   readonly isUnfinished: boolean;
-  /** Why the next record cannot be sent, if the batch ends for that reason. */
+  /** Set if the batch ends early because the next record cannot be sent to this reader. */
   readonly shortfall: Shortfall | undefined;
 }
 
-/** One line with the wanted events of a payload in format 2, also if there are none. */
+/**
+ * Renders one line of the feed from a record payload in format 2, keeping only the events that the
+ * reader wants. The line is produced even if that leaves no events.
+ */
 export function lineOf(
   format: LineFormat,
   cursor: Cursor | undefined,
@@ -43,7 +49,7 @@ export function lineOf(
   return { bytes: Buffer.concat([opening, ...events, closing]), count: 1 };
 }
 
-/** The lines of records. A transaction without wanted events has none. */
+/** Renders records as lines. A transaction without selected events produces no line. */
 export function batchOf(
   format: LineFormat,
   history: string,
@@ -63,7 +69,8 @@ export function batchOf(
     recordBytes += sizeOf(record);
     isUnfinished = !isLast;
     if (isLast) cursor = { history, index, mark };
-    // Earlier lines of the transaction count only with a cursor behind them.
+    // Skip a line without events, unless it is the last line of a multi-line transaction. That line
+    // carries the cursor, which tells the client that the transaction is complete.
     if (events.length === 0 && (isFirst || !isLast)) continue;
     const [opening, closing] = frameOf(format, isLast ? cursor : undefined, timeMs);
     pieces.push(opening);
@@ -74,7 +81,7 @@ export function batchOf(
   return { bytes: Buffer.concat(pieces), count, recordBytes, cursor, isUnfinished, shortfall };
 }
 
-/** The bytes of a line before and after its events. */
+/** Returns the bytes of a line that go before and after its events. */
 function frameOf(
   { frame }: LineFormat,
   cursor: Cursor | undefined,

@@ -7,46 +7,61 @@ import { isInScope, type TableFilter } from './table-filter.ts';
 import { renderValues, type ValueFormat, withoutLineBreaks } from './value-marks.ts';
 
 /*
- * The payload of a record is a sequence of runs, so that a filter by table parses no events. A run is:
+ * A record's payload is a sequence of *runs*, so that filtering by table does not have to parse
+ * events. Each run consists of:
  *
  *   uint32  size of the label
  *   uint32  size of the events
- *   the label, which says who gets the run
- *   the events as JSON, with commas between them
+ *   the label, which determines the readers that receive the run
+ *   the events as comma-separated JSON
  *
- * In format 2 the label is a `Scope` as JSON, and values have marks: see value-marks.ts. A run without events stands for rows that were too
- * large to store, so its readers have to start over.
+ * In format 2, the label is a `Scope` as JSON, and values carry type marks (see value-marks.ts). An
+ * empty run is a placeholder for rows that were too large to store, so its readers must start over.
  *
- * In format 1 the label has the names of the table, with a NUL between them: a renamed table and a shadow table have two, and an event of the
- * whole database has none. Values have no marks, and there are no fallbacks.
+ * In format 1, the label is a NUL-separated list of table names: two for a renamed table or a
+ * shadow table, and none for a database-level event. There are no type marks and no fallbacks.
  */
 
-/** A transaction goes on in another line when a line has this size. A row is never split. */
+/** Once a line reaches this size, the transaction continues on a new line. A row is never split. */
 export const lineBytes = 256 * 1024;
 
 const runHeadBytes = 8;
-/** Text leaves the heap at this length. */
+/** Pending text is moved off the heap into a Buffer once it reaches this length. */
 const heldLength = 32 * 1024;
-/** The work between two moments at which the search for changes may give way. */
+/**
+ * `ChangeFinder` yields periodically while it searches pages for changes. Each such yield counts as
+ * this much work against the current time slice.
+ */
 const searchWork = 16 * STEP_WORK;
 
 const comma = Buffer.from(',');
 const alterOpening = '{"op":"alter"';
 const wholeDatabase: Scope = { tables: [] };
 
-/** A number: so much work was done, see `giveWay`. A promise: await it before the next step. */
+/**
+ * A step of a time-sliced job: either the amount of work done (see `yieldIfSliceExpired`), or a
+ * promise to await before the next step.
+ */
 export type Step = number | Promise<unknown>;
 
-/** Which events a reader wants, and how it wants their values. */
+/** The events that a reader wants, and the format of their values. */
 export interface Selection {
   readonly isWanted: TableFilter;
   readonly values: ValueFormat;
 }
 
-/** Why a record cannot serve a reader. `untyped`: it has format 1. `renamed`: it lacks the rows of a table that enters the filter. */
+/**
+ * Why a record cannot be served to a reader:
+ * - `untyped`: the reader wants typed values, but the record is in format 1.
+ * - `renamed`: a table was renamed to a name that the reader follows, and the record does not
+ *   contain the table's rows.
+ */
 export type Shortfall = 'untyped' | 'renamed';
 
-/** Yields the payloads of all lines but the last, and returns that of the last one. */
+/**
+ * Encodes events into payloads, one for each line of the feed. The last payload is returned, and
+ * all earlier ones are yielded.
+ */
 export function* payloadsOf(
   events: Iterable<FeedEvent | Wait>,
   format: StoredFormat,
@@ -76,7 +91,10 @@ export function* payloadsOf(
   return payload.finish();
 }
 
-/** The JSON of the events that a reader wants, with commas between them, in pieces that mostly share the memory of the payload. */
+/**
+ * Returns the comma-separated JSON of the events that a reader wants, as chunks that are mostly
+ * views into the payload.
+ */
 export function selectEvents(
   payload: Buffer,
   format: StoredFormat,
@@ -101,7 +119,10 @@ export function selectEvents(
   return pieces;
 }
 
-/** Whether a run of format 1 renames a table that the reader did not follow. */
+/**
+ * Returns true if these events, stored in record format 1, rename a table whose old name the reader
+ * does not follow. Such a reader has never received the table's rows.
+ */
 function entersFilter(
   events: Buffer,
   { tables: [, oldName] }: Scope,
@@ -111,7 +132,11 @@ function entersFilter(
   return events.toString('latin1', 0, alterOpening.length) === alterOpening;
 }
 
-/** The labels of format 2. Consecutive events mostly have the same one, so the last is remembered. */
+/**
+ * Returns a function that computes an event's label in record format 2. The label describes which
+ * tables the event concerns, and is stored so that readers' table filters can be matched against
+ * it. The function caches the last label, since consecutive events usually share it.
+ */
 function scopeLabels(): (event: FeedEvent) => string {
   let last: Scope | string | undefined;
   let label = '';
@@ -124,12 +149,13 @@ function scopeLabels(): (event: FeedEvent) => string {
   };
 }
 
-/** The label of format 1. */
+/** Returns an event's format 1 label: the names of the tables that it concerns. */
 function namesOf(event: FeedEvent): string {
   if (!('table' in event)) return '';
   const oldName = 'type' in event ? event.oldName : undefined;
   if (oldName !== undefined) return `${event.table}\0${oldName}`;
-  // A table may have the empty name.
+  // A table name may be empty. Use a NUL in that case, because an empty label denotes a
+  // database-level event.
   return (event.scope?.tables.join('\0') ?? event.table) || '\0';
 }
 
@@ -139,7 +165,7 @@ class PayloadWriter {
   #text = '';
   #run: { readonly label: string; readonly head: Buffer; readonly start: number } | undefined;
 
-  /** About the bytes so far. */
+  /** The approximate size so far. */
   get size(): number {
     return this.#bytes + this.#text.length;
   }

@@ -5,19 +5,25 @@ import type { ResponseOf } from '../protocol/responses.ts';
 import type { FeedLog } from './feed-log.ts';
 import { decodeRecords } from './record.ts';
 
-/** The answer to a server that lacks a range of a feed. */
+/** The response to a server that is copying a missing range of a change feed. */
 export type Piece = ResponseOf<'changes'>;
 
 /**
- * `found`: the piece has records of the segment with the index. `expired`: the feed begins later. `lacking`: this server has a gap there,
- * or no such feed. `behind`: ask again later.
+ * The result of a backfill request:
+ * - `found`: the response holds records from the segment that covers the requested index.
+ * - `expired`: the feed starts after that index.
+ * - `lacking`: this server has the same gap, or has no such feed.
+ * - `behind`: this server is lagging, and the requester should retry later.
  */
 export type Outcome = 'found' | 'expired' | 'lacking' | 'behind';
 
-/** The field `format` of a request, for the newest format that the asking server reads. */
+/**
+ * The values of a backfill request's `format` field, keyed by the newest record format that the
+ * requesting server can read.
+ */
 export const requestFormats = { 1: 0n, 2: 2n } as const;
 
-/** The part of a `Feed` that pieces are read from. */
+/** The subset of `Feed` that is needed to serve backfill requests. */
 interface PieceSource {
   readonly log: FeedLog;
   readonly state: string;
@@ -26,13 +32,18 @@ interface PieceSource {
 }
 
 /**
- * The feed formats that a server supports. `none`: C servers and releases before 0.2.0. `older`: only format 1. `ready`: also format 2.
- * `upgraded`: it writes format 2.
+ * The feed formats that a server supports:
+ * - `none`: no feeds at all (C servers and releases before 0.2.0).
+ * - `older`: format 1 only.
+ * - `ready`: format 2 as well.
+ * - `upgraded`: it already writes format 2.
  */
 export type Support = 'none' | 'older' | 'ready' | 'upgraded';
 
 /**
- * Asks with a request that names no database. Its `format` must be 0, because a C server takes the request for DESCRIBE, which has no other.
+ * Probes which feed formats a server supports, with a backfill request that names no database. The
+ * request's `format` field must be 0, because C dqlite interprets this request type as DESCRIBE,
+ * which allows no other value.
  * @throws ClientError
  */
 export async function supportOf(connection: Connection, signal: AbortSignal): Promise<Support> {
@@ -47,12 +58,18 @@ export async function supportOf(connection: Connection, signal: AbortSignal): Pr
   }
 }
 
-/** @param outcome `ready` and `upgraded` answer a request without a database */
+/**
+ * Builds a backfill response that carries no records.
+ * @param outcome `ready` and `upgraded` are used only in response to a probe (see `supportOf`)
+ */
 export function noPiece(outcome: Exclude<Outcome, 'found'> | 'ready' | 'upgraded'): Piece {
   return { kind: 'changes', outcome, segment: 0, from: 0, mark: 0, records: Buffer.alloc(0) };
 }
 
-/** Records from `offset` on, of the segment that covers the entry `index`. A piece without records is the end of that segment. */
+/**
+ * Serves a backfill request with the records from `offset` onward in the segment that covers entry
+ * `index`. A response without records marks the end of the segment.
+ */
 export async function pieceOf(feed: PieceSource, question: RequestOf<'changes'>): Promise<Piece> {
   const { index } = question;
   const { log } = feed;
@@ -63,7 +80,9 @@ export async function pieceOf(feed: PieceSource, question: RequestOf<'changes'>)
   if (segment === undefined) return noPiece('lacking');
   const { file, from, mark } = segment;
   const piece = { kind: 'changes', outcome: 'found', segment: file, from, mark } as const;
-  // An offset of another segment may point into a record, which would look like damage.
+  // Use the requester's offset only if it refers to this segment, and otherwise start from the
+  // beginning. An offset from another segment might point into the middle of a record, which would
+  // look like corruption.
   const offset = question.segment === file ? question.offset : 0;
   const records = await segment.read(offset, checked).catch(() => undefined);
   return records === undefined ? noPiece('behind') : { ...piece, records };

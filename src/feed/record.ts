@@ -1,24 +1,27 @@
 import { crc32 } from 'node:zlib';
 
 /*
- * A file of the feed is a sequence of records. A record is one line of the feed, and a large transaction has several. Integers are
- * little-endian.
+ * A feed file is a sequence of records. Each record is one line of the feed, so a large transaction
+ * has several. Integers are little-endian.
  *
- *   0  uint32  CRC-32 (zlib's) of the rest of the record
- *   4  uint32  size of the whole record
- *   8  uint64  index of the entry that has committed the transaction
- *  16  uint64  its time, in milliseconds since 1970
- *  24  uint32  its mark: see cursor.ts
- *  28  uint32  flags. 1: the first record of the transaction, 2: the last one, 4: the payload has format 2
- *  32          the payload: see payload.ts
+ *    0  uint32  CRC-32 (as in zlib) of the rest of the record
+ *    4  uint32  size of the whole record
+ *    8  uint64  index of the log entry that committed the transaction
+ *   16  uint64  commit time, in milliseconds since the Unix epoch
+ *   24  uint32  commit mark (see cursor.ts)
+ *   28  uint32  flags: 1 = first record of the transaction, 2 = last record, 4 = format 2
+ *   32          payload (see payload.ts)
  */
 
 export const headBytes = 32;
 
-/** Format 1 is that of release 0.2.0, and loses the types of some values. A file may have records of both formats. */
+/**
+ * The format of a record's payload. Format 1, written by release 0.2.0, loses the types of some
+ * values. A file may mix both formats.
+ */
 export type StoredFormat = 1 | 2;
 
-/** One line of the feed. */
+/** The stored form of one line of the change feed. */
 export interface FeedRecord {
   readonly index: number;
   readonly timeMs: number;
@@ -29,7 +32,7 @@ export interface FeedRecord {
   readonly payload: Buffer;
 }
 
-/** Bytes of the feed are not what was written. */
+/** Thrown when stored feed data is corrupt. */
 export class DamagedFeedError extends Error {
   override readonly name = 'DamagedFeedError';
 }
@@ -46,19 +49,25 @@ export function encodeRecord(record: FeedRecord): Buffer {
   return bytes;
 }
 
-/** The bytes that a record takes in its file. */
+/** Returns the size of a record on disk. */
 export function sizeOf({ payload }: FeedRecord): number {
   return headBytes + payload.length;
 }
 
-/** The size that the record at `offset` claims. @throws DamagedFeedError */
+/**
+ * Returns the size field of the record at `offset`, without verifying its checksum.
+ * @throws DamagedFeedError
+ */
 export function sizeAt(bytes: Buffer, offset: number): number {
   const size = offset + headBytes > bytes.length ? 0 : bytes.readUInt32LE(offset + 4);
   if (size < headBytes) throw new DamagedFeedError('a record is incomplete');
   return size;
 }
 
-/** The records in `bytes`, without a copy. @throws DamagedFeedError */
+/**
+ * Decodes and verifies the records in `bytes`, without copying their payloads.
+ * @throws DamagedFeedError
+ */
 export function decodeRecords(bytes: Buffer): FeedRecord[] {
   const records: FeedRecord[] = [];
   for (let at = 0; at < bytes.length; ) {

@@ -2,42 +2,49 @@ import { appendFile, open, rm } from 'node:fs/promises';
 import { lineBytes } from './payload.ts';
 import { DamagedFeedError, encodeRecord, type FeedRecord, headBytes, sizeAt } from './record.ts';
 
-/** What the index of the folder keeps of a segment. */
+/** The metadata of a segment, as stored in the feed directory's index.json. */
 export interface SegmentState {
-  /** The name of the file. A segment without records has no file. */
+  /** The number that names the file. An empty segment has no file. */
   readonly file: number;
-  /** The segment has all commits of its database with an index above `from`, up to `to`. */
+  /**
+   * The segment holds all of its database's commits with an index greater than `from` and at most
+   * `to`.
+   */
   readonly from: number;
   readonly to: number;
-  /** The mark of a cursor at `from`. */
+  /** The hash that identifies the last commit at or before `from` (see `markOf`). */
   readonly mark: number;
-  /** The size of its whole transactions. The file may be longer. */
+  /** The total size of the complete transactions in the file. The file itself may be longer. */
   readonly bytes: number;
-  /** Of the last transaction. Without one they are `from`, `mark` and 0. */
+  /**
+   * The log index, identifying hash (see `markOf`) and timestamp of the segment's last transaction.
+   * In an empty segment they are `from`, `mark` and 0, respectively.
+   */
   readonly lastIndex: number;
   readonly lastMark: number;
   readonly lastTimeMs: number;
 }
 
-/** Where a segment has its file. */
+/** The directory that holds the segment files. */
 export interface SegmentFolder {
   pathOf(file: number): string;
-  /** Creates the folder if it does not exist. */
+  /** Creates the directory if it does not exist. */
   create(): Promise<void>;
-  /** Does the work on one file in the order of the calls. `work` must not reject. */
+  /** Queues `work` after all earlier work on the same file. `work` must not reject. */
   inOrder(file: number, work: () => Promise<void>): Promise<void>;
-  /** Called when a file cannot be written or read. The segment has removed itself. */
+  /** Called after a read or write error. The segment has already removed itself. */
   onFailure(path: string, error: unknown): void;
 }
 
-/** Records are written when they have this size, or when `write` is called. */
+/** Buffered records are flushed when they reach this size, or when `write` is called. */
 const writeBytes = 256 * 1024;
-/** The writer waits for the disk when so much is not written. */
+/** Above this many unwritten bytes, the writer must wait for the disk. */
 const mostUnwrittenBytes = 8 * writeBytes;
 
 /**
- * A file with the records of one database for a range of the log. The file only grows, and only in the process that has begun it. So the
- * bytes that the index of the folder names are the same after any crash.
+ * A file that holds one database's change records for a range of the Raft log. The file is
+ * append-only, and only the process that created it appends to it, so a crash cannot damage the
+ * bytes that the feed directory's index.json refers to.
  */
 export class Segment implements SegmentState {
   readonly file: number;
@@ -48,22 +55,28 @@ export class Segment implements SegmentState {
   lastIndex: number;
   lastMark: number;
   lastTimeMs: number;
-  /** The time of the first record that this process has appended. */
+  /** The timestamp of the first record that this process appended. */
   firstTimeMs: number | undefined;
-  /** The size with the records of an unfinished transaction. */
+  /**
+   * The segment's size in bytes. Unlike `bytes`, it includes the records of an unfinished
+   * transaction.
+   */
   length: number;
-  /** The segment has expired, or its file has failed. */
+  /** Whether the segment has expired or its file has failed. */
   isRemoved = false;
   readonly #folder: SegmentFolder;
-  /** The last records: those that are not written yet, and for readers those of the last write. */
+  /**
+   * The most recent records. This includes the unwritten records and, as a cache for readers, those
+   * of the last write.
+   */
   #recent: Buffer[] = [];
   #recentStart: number;
-  /** Records that no write has taken yet. */
+  /** The records that have not yet been passed to a write. */
   #unwritten: Buffer[] = [];
   #takenBytes: number;
   #writtenBytes: number;
   #syncedBytes: number;
-  /** Resolves when the work on the file is done. */
+  /** Resolves when all queued work on the file is done. */
   #work: Promise<void> = Promise.resolve();
 
   constructor(folder: SegmentFolder, state: SegmentState) {
@@ -88,7 +101,10 @@ export class Segment implements SegmentState {
     return { file, from, to, mark, bytes, lastIndex, lastMark, lastTimeMs };
   }
 
-  /** Returns a promise when the next record has to wait for the disk. */
+  /**
+   * Appends a record. For backpressure, returns a promise if the caller must wait for the disk
+   * before appending more.
+   */
   append(record: FeedRecord): Promise<void> | undefined {
     if (this.isRemoved) return undefined;
     const bytes = encodeRecord(record);
@@ -104,7 +120,7 @@ export class Segment implements SegmentState {
     return this.length - this.#writtenBytes > mostUnwrittenBytes ? this.#work : undefined;
   }
 
-  /** The last transaction is this one, and ends at `bytes`. */
+  /** Makes `last` the segment's last transaction, ending at offset `bytes`. */
   endWith(last: Pick<FeedRecord, 'index' | 'mark' | 'timeMs'>, bytes: number): void {
     this.bytes = bytes;
     this.lastIndex = last.index;
@@ -112,7 +128,10 @@ export class Segment implements SegmentState {
     this.lastTimeMs = last.timeMs;
   }
 
-  /** Begins to write what was appended. Records that earlier calls have written leave the memory. */
+  /**
+   * Starts writing the buffered records to the file, and drops from memory the records that earlier
+   * calls have finished writing.
+   */
   write(): void {
     this.#forgetWritten();
     if (this.#unwritten.length === 0) return;
@@ -127,7 +146,7 @@ export class Segment implements SegmentState {
     });
   }
 
-  /** Resolves when all appended records are durable, or the segment is removed. */
+  /** Resolves once all appended records are durable, or the segment has been removed. */
   sync(): Promise<void> {
     this.write();
     if (this.#syncedBytes === this.length) return this.#work;
@@ -139,7 +158,8 @@ export class Segment implements SegmentState {
   }
 
   /**
-   * Reads whole records from `offset` on: about the size of a line, and none behind `bytes`. Undefined: the segment is removed.
+   * Reads complete records starting at `offset`, about `lineBytes` in total, and never past the
+   * last complete transaction. Returns undefined if the segment has been removed.
    * @param decode may throw a DamagedFeedError
    */
   async read<T>(offset: number, decode: (records: Buffer) => T): Promise<T | undefined> {
@@ -150,7 +170,9 @@ export class Segment implements SegmentState {
       const end = Math.min(this.bytes, this.#recentStart);
       return decode(await readRecords(this.#folder.pathOf(this.file), offset, end));
     } catch (error) {
-      // A shortage of file descriptors or of memory says nothing about the file.
+      // Discard the segment only if its file is corrupt, missing or unreadable. Rethrow other
+      // errors, such as running out of file descriptors or memory, which say nothing about the
+      // file.
       const { code } = error as NodeJS.ErrnoException;
       if (!(error instanceof DamagedFeedError || code === 'ENOENT' || code === 'EIO')) throw error;
       this.#fail(error);
@@ -158,14 +180,14 @@ export class Segment implements SegmentState {
     }
   }
 
-  /** Resolves when the file is gone. */
+  /** Removes the segment, and resolves once its file has been deleted. */
   remove(): Promise<void> {
     if (this.isRemoved) return this.#work;
     this.isRemoved = true;
     this.#recent = [];
     this.#unwritten = [];
     if (this.length === 0) return this.#work;
-    // The next start removes a file that stays.
+    // If this fails, the file is deleted on the next startup.
     const path = this.#folder.pathOf(this.file);
     this.#work = this.#folder.inOrder(this.file, () => rm(path).catch(() => {}));
     return this.#work;
@@ -213,8 +235,9 @@ export class Segment implements SegmentState {
 }
 
 /**
- * Reads whole records of a file from `offset` on: about the size of a line, but at least one.
- * @throws DamagedFeedError when no record ends in time
+ * Reads about one line's worth of complete records from a file, starting at `offset`. Always reads
+ * at least one.
+ * @throws DamagedFeedError if the first record is truncated
  */
 export async function readRecords(path: string, offset: number, end: number): Promise<Buffer> {
   const file = await open(path, 'r');

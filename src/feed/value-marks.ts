@@ -1,15 +1,16 @@
 import { escapedBreaks, jsonText } from '../base/json.ts';
 
 /*
- * Format 2 stores events once for both formats of the output. Values are JSON, but a blob, and a text that is not UTF-8, are their bytes as a
- * string in base64 with a mark before it. A mark begins with a control character, which JSON never contains unescaped.
+ * Format 2 stores each event once for both output formats. Values are JSON, except that blobs and
+ * text that is not valid UTF-8 are Base64 strings preceded by a type mark. A mark starts with a
+ * control character, which never occurs unescaped in JSON.
  */
 
 const markByte = 0x01;
 export const blobMark = '\x01b';
 export const rawTextMark = '\x01t';
 
-/** `json` writes values as the answers to SQL do. `typed` loses nothing. */
+/** `json` renders values as in the responses to SQL queries. `typed` is lossless. */
 export const valueFormats = ['json', 'typed'] as const;
 export type ValueFormat = (typeof valueFormats)[number];
 
@@ -18,7 +19,10 @@ const blobOpening = Buffer.from('{"base64":');
 const rawTextOpening = Buffer.from('{"textBase64":');
 const closing = Buffer.from('}');
 
-/** Appends stored events to `pieces`, with each marked value as the format writes it. */
+/**
+ * Appends stored events to `pieces`. Values whose JSON depends on the output format are stored with
+ * a marker, and are rendered here in the given format.
+ */
 export function renderValues(events: Buffer, format: ValueFormat, pieces: Buffer[]): void {
   let copied = 0;
   for (let at = events.indexOf(markByte); at >= 0; at = events.indexOf(markByte, copied)) {
@@ -33,10 +37,13 @@ export function renderValues(events: Buffer, format: ValueFormat, pieces: Buffer
   pieces.push(copied === 0 ? events : events.subarray(copied));
 }
 
-/** Release 0.2.0 stored these characters unescaped, and some readers end a line at them. */
+/**
+ * The Unicode line breaks. Release 0.2.0 stored these characters unescaped in feed records, and
+ * some clients would split a JSON line at them.
+ */
 const lineBreaks = ['\u0085', '\u2028', '\u2029'].map((character) => Buffer.from(character));
 
-/** Escapes the line breaks in events of format 1. */
+/** Escapes the Unicode line breaks in format 1 events. */
 export function withoutLineBreaks(events: Buffer): Buffer {
   const hasBreak = lineBreaks.some((bytes) => events.includes(bytes));
   return hasBreak ? Buffer.from(escapedBreaks(events.toString())) : events;

@@ -2,18 +2,20 @@ import { jsonText } from '../base/json.ts';
 import type { Value } from '../protocol/values.ts';
 import { enclosed, encodedBytes, encodedText, type Text } from './long-text.ts';
 
-/** Whether a value is NULL. C dqlite sends a NULL in a date column as an empty text. */
+/** Reports whether a value is NULL. C dqlite sends NULL in a date column as an empty string. */
 export function isNull(value: Value): boolean {
   return value.type === 'null' || (value.type === 'iso8601' && value.value === '');
 }
 
-/** The characters of a text, or the bytes of a blob. 0 for other values. */
+/**
+ * Returns the length of a string in characters or of a blob in bytes, and 0 for any other value.
+ */
 export function lengthOf(value: Value): number {
   if (value.type === 'blob') return value.value.length;
   return value.type !== 'null' && typeof value.value === 'string' ? value.value.length : 0;
 }
 
-/** A value as text, for tables and CSV. The caller handles NULL. */
+/** Formats a value for tables and CSV. The caller handles NULL. */
 export function textOf(value: Value): Text {
   switch (value.type) {
     case 'null':
@@ -33,7 +35,10 @@ export function textOf(value: Value): Text {
   }
 }
 
-/** A value as JSON: integers keep all digits, floats their decimal point, and blobs are in base64. */
+/**
+ * Formats a value as JSON. Integers keep all their digits, floats keep their decimal point, and
+ * blobs are base64-encoded.
+ */
 export function jsonOf(value: Value): Text {
   if (isNull(value)) return 'null';
   switch (value.type) {
@@ -51,13 +56,13 @@ export function jsonOf(value: Value): Text {
   }
 }
 
-/** A text as a JSON string. */
+/** Encodes a string as a JSON string literal. */
 export function jsonString(text: string): Text {
   const content = encodedText(text, (piece) => jsonText(piece).slice(1, -1));
   return enclosed('"', content, '"');
 }
 
-/** Prints a float as SQLite does: always with a decimal point or an exponent. */
+/** Formats a float as SQLite does, always with a decimal point or an exponent. */
 function floatText(value: number, infinity: string): string {
   if (!Number.isFinite(value)) return value > 0 ? infinity : `-${infinity}`;
   if (Object.is(value, -0)) return '-0.0';

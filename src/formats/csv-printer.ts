@@ -6,8 +6,9 @@ import type { RowPrinter, RowTarget } from './row-printer.ts';
 import { byteOrderMark, looksLikeFormula } from './spreadsheet.ts';
 
 /**
- * Prints CSV (RFC 4180, but with plain line feeds) with a header. NULL is an empty field, and an empty text is `""`. Control
- * characters are escaped only on a terminal: programs get the exact values.
+ * Prints CSV with a header row, following RFC 4180 except that lines end in LF. NULL is an empty
+ * field, and an empty string is `""`. Control characters are escaped only on a terminal, so that
+ * programs receive the exact values.
  */
 export class CsvPrinter implements RowPrinter {
   protected readonly target: RowTarget;
@@ -32,15 +33,18 @@ export class CsvPrinter implements RowPrinter {
   protected field(value: Value): Text {
     const text = textOf(value);
     if (typeof text !== 'string') return text;
-    // Unquoted, a leading space may be read as padding after the comma.
+    // Quote a leading space, which a reader might otherwise strip as padding after the comma.
     if (text === '' || text.startsWith(' ') || hasAny(text, '",\r\n')) return quoted('', text);
-    // Unquoted, a line like `sep=;` declares the delimiter.
+    // Quote a value like `sep=;`, which a reader would otherwise take for a delimiter declaration.
     if (text.length === 5 && /^sep=/i.test(text)) return quoted('', text);
     return text.length <= PIECE_LENGTH ? text : encodedText(text, (piece) => piece);
   }
 }
 
-/** Prints CSV for people who open it in a spreadsheet: a text never becomes a formula. Numbers stay numbers. */
+/**
+ * Prints CSV that is safe to open in a spreadsheet. Strings are never interpreted as formulas, and
+ * numbers remain numbers.
+ */
 export class SpreadsheetPrinter extends CsvPrinter {
   override async begin(columns: readonly string[]): Promise<void> {
     if (columns.length > 0 && !this.target.isTerminal) await this.target.write(byteOrderMark);
@@ -51,12 +55,15 @@ export class SpreadsheetPrinter extends CsvPrinter {
     if (value.type === 'float' && value.value === Number.NEGATIVE_INFINITY) return `"'-Inf"`;
     if (value.type === 'null' || typeof value.value !== 'string') return super.field(value);
     if (looksLikeFormula(value.value)) return quoted("'", value.value);
-    // In many countries spreadsheets split fields at these characters, too.
+    // In many locales, spreadsheets also treat these characters as delimiters.
     return hasAny(value.value, ';\t') ? quoted('', value.value) : super.field(value);
   }
 }
 
-/** `includes` searches a long text many times faster than a regular expression does. */
+/**
+ * Returns true if `text` contains any of `characters`. On a long string, `includes` is many times
+ * faster than a regular expression.
+ */
 function hasAny(text: string, characters: string): boolean {
   for (const character of characters) if (text.includes(character)) return true;
   return false;

@@ -1,6 +1,7 @@
 /**
- * Names for the members of an object. A parser of JSON keeps only the last member of a name. So the last column keeps its name, and
- * earlier ones with the same name get a number: `id:1`, `id:2`, `id`.
+ * Makes column names unique, for use as object keys. JSON parsers keep only the last of several
+ * duplicate keys, so the last column keeps its name and earlier duplicates are numbered: `id:1`,
+ * `id:2`, `id`.
  */
 export function distinctNames(columns: readonly string[]): readonly string[] {
   if (columns.length < 2) return columns;

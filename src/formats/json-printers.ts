@@ -7,7 +7,7 @@ import type { RowPrinter, RowTarget } from './row-printer.ts';
 /** Prints an array with one object for each row. */
 export class ObjectsPrinter implements RowPrinter {
   readonly #target: RowTarget;
-  /** The name of each member, with its colon. */
+  /** Each column's JSON-encoded key, including the colon. */
   readonly #keys: string[] = [];
   #count = 0;
 
@@ -43,7 +43,10 @@ export class ObjectsPrinter implements RowPrinter {
   }
 }
 
-/** Prints an object with `columns`, the names as they are, and `rows`, an array for each row. */
+/**
+ * Prints an object that has the unmodified column names in `columns`, and one array per row in
+ * `rows`.
+ */
 export class ArraysPrinter implements RowPrinter {
   readonly #target: RowTarget;
   #hasColumns = false;

@@ -1,30 +1,33 @@
 /**
- * A text for output. A long one comes in pieces, which are made when they are read: a value may have hundreds of megabytes, and
- * other work has to run between the pieces.
+ * A string to be output. A long string is generated lazily in chunks, because a value can be
+ * hundreds of megabytes and other work must be able to run between chunks.
  */
 export type Text = string | Iterable<string>;
 
-/** The length of a piece. A multiple of 3, so that the pieces of a blob can be encoded in base64 one by one. */
+/**
+ * The chunk length. It is a multiple of 3, so that the chunks of a blob can be base64-encoded
+ * independently.
+ */
 export const PIECE_LENGTH = 12 * 1024;
 
-/** `encode(text)`, for a function that treats each character by itself. */
+/** Applies `encode` chunk by chunk. `encode` must treat each character independently. */
 export function encodedText(text: Text, encode: (piece: string) => string): Text {
   if (typeof text === 'string' && text.length <= PIECE_LENGTH) return encode(text);
   return encodedPieces(typeof text === 'string' ? piecesOf(text) : text, encode);
 }
 
-/** Bytes as hexadecimal digits, or in base64. */
+/** Encodes bytes as hex or base64. */
 export function encodedBytes(bytes: Uint8Array, encoding: 'hex' | 'base64'): Text {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   return bytes.length <= PIECE_LENGTH ? buffer.toString(encoding) : bytePieces(buffer, encoding);
 }
 
-/** A text between two others. */
+/** Adds a prefix and a suffix to `text`. */
 export function enclosed(opening: string, text: Text, closing: string): Text {
   return typeof text === 'string' ? opening + text + closing : chained([opening, text, closing]);
 }
 
-/** Several texts as one. */
+/** Like `Array.join`, but keeps a long result in chunks. */
 export function joined(texts: readonly Text[], separator: string): Text {
   let whole = '';
   for (let i = 0; i < texts.length; i++) {
@@ -35,7 +38,7 @@ export function joined(texts: readonly Text[], separator: string): Text {
   return whole;
 }
 
-/** Gives a text to `target`, piece by piece. */
+/** Writes `text` to `target` in chunks. */
 export function writeText(
   target: { write(piece: string): Promise<void> },
   text: Text,
@@ -57,10 +60,10 @@ async function writePieces(
   await target.write(held);
 }
 
-/** A text in pieces of about `PIECE_LENGTH`. */
+/** Splits a string into chunks of about `PIECE_LENGTH` characters. */
 export function* piecesOf(text: string): Generator<string> {
   for (let start = 0; start < text.length; ) {
-    // The halves of a surrogate pair stay together.
+    // Do not split a surrogate pair.
     const splitsPair = (text.codePointAt(start + PIECE_LENGTH - 1) ?? 0) > 0xffff;
     const end = start + PIECE_LENGTH + Number(splitsPair);
     yield text.slice(start, end);

@@ -1,20 +1,23 @@
 import type { Value } from '../protocol/values.ts';
 
-/** Where rows are printed. */
+/** The output that a `RowPrinter` writes to. */
 export interface RowTarget {
-  /** Resolves when more may be written. A server lets other work run here, so a printer that only computes writes an empty text. */
+  /**
+   * Resolves when the output is ready for more. This is also where a server yields to other work,
+   * so a printer writes an empty string during long computations.
+   */
   write(text: string): Promise<void>;
-  /** Control characters in values would have an effect. */
+  /** Whether the output is a terminal, which would interpret control characters in values. */
   readonly isTerminal: boolean;
-  /** Tables and CSV have no line with the names of the columns. */
+  /** Whether tables and CSV omit the header row. */
   readonly omitsHeader?: boolean;
-  /** Makes what is not data less prominent, where that is possible. */
+  /** Dims text that is not data, if the output supports it. */
   dim(text: string): string;
 }
 
 /** Prints the rows of one query. Call `begin`, then `row` for each row, then `end`. */
 export interface RowPrinter {
-  /** Without columns nothing is printed. */
+  /** Prints nothing if `columns` is empty. */
   begin(columns: readonly string[]): Promise<void>;
   row(values: readonly Value[]): Promise<void>;
   end(): Promise<void>;

@@ -17,7 +17,7 @@ const printers: { readonly [Format in RowFormat]: new (target: RowTarget) => Row
   spreadsheet: SpreadsheetPrinter,
 };
 
-/** A printer for the rows of one query. */
+/** Creates a printer for the rows of one query. */
 export function rowPrinter(format: RowFormat, target: RowTarget): RowPrinter {
   return new printers[format](target);
 }

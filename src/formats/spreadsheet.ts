@@ -1,9 +1,10 @@
-/** Without this mark at the start of a CSV file, Excel does not read the file as UTF-8. */
+/** Excel reads a CSV file as UTF-8 only if it starts with a byte order mark. */
 export const byteOrderMark = '\ufeff';
 
 /**
- * Whether a spreadsheet would take a text cell for a formula, also behind blanks, which some spreadsheets remove. A field of CSV
- * stays text with an apostrophe before it.
+ * Reports whether a spreadsheet could interpret a string as a formula. Leading whitespace is
+ * skipped, because some spreadsheets strip it. Prefixing the CSV field with an apostrophe forces it
+ * to be read as text.
  */
 export function looksLikeFormula(text: string): boolean {
   return /^(?:[\t\r]|\s{0,100}[=+\-@]|\s{101})/.test(text);

@@ -1,14 +1,17 @@
-/** The name of a table or a column for SQL. */
+/** Quotes a table or column name as an SQL identifier. */
 export function quotedName(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-/** A text for SQL. */
+/** Quotes a string as an SQL literal. */
 export function quotedText(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }
 
-/** A condition that `column` has one of these names, in any letter case. A name may have `%` for any text. True without names. */
+/**
+ * Returns an SQL condition that matches `column` against any of `names`, ignoring case. `%` in a
+ * name is a wildcard. If `names` is empty, the condition is always true.
+ */
 export function isOneOf(column: string, names: readonly string[]): string {
   const patterns = names.map((name) => quotedText(name.replace(/[\\_]/g, '\\$&')));
   const conditions = patterns.map((pattern) => `${column} LIKE ${pattern} ESCAPE '\\'`);

@@ -5,9 +5,12 @@ import { enclosed, encodedText, joined, type Text, writeText } from './long-text
 import type { RowPrinter, RowTarget } from './row-printer.ts';
 import { loadTextWidth, MEASURED_LENGTH, simpleWidth, type TextWidth } from './text-width.ts';
 
-/** The widths of the columns are computed from this many rows, or characters. Later rows are printed as they arrive. */
+/**
+ * Rows are buffered up to either of these limits to compute the column widths. Later rows are
+ * printed as they arrive.
+ */
 const MEASURED = { rows: 500, characters: 1024 ** 2 } as const;
-/** The limit for the width of a column. Longer values are printed completely, out of line. */
+/** The maximum column width. Longer values are printed in full, and break the alignment. */
 const WIDEST_COLUMN = 60;
 
 interface Cell {
@@ -17,7 +20,7 @@ interface Cell {
   readonly isNull: boolean;
 }
 
-/** Prints aligned columns, with numbers on the right. */
+/** Prints a table with aligned columns. Numbers are right-aligned. */
 export class TablePrinter implements RowPrinter {
   readonly #target: RowTarget;
   #header: readonly Cell[] = [];
@@ -61,7 +64,7 @@ export class TablePrinter implements RowPrinter {
 
   async #measure(text: string): Promise<number> {
     this.#widthOf ??= await loadTextWidth();
-    // A row may have thousands of such cells.
+    // Yield to other work, because a row may have thousands of cells to measure.
     await this.#target.write('');
     return this.#widthOf(text);
   }

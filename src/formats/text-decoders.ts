@@ -1,14 +1,17 @@
 import iconv from 'iconv-lite';
 
-/** Decodes a text that arrives in chunks. */
+/** A streaming text decoder. */
 export interface ChunkDecoder {
-  /** The usual name of the encoding. */
+  /** The canonical name of the encoding. */
   readonly encoding: string;
-  /** @param bytes undefined at the end of the text @throws InvalidText */
+  /**
+   * @param bytes the next chunk, or undefined at the end of the input
+   * @throws InvalidText
+   */
   decode(bytes: Buffer | undefined): string;
 }
 
-/** A chunk has bytes that are not valid in its encoding. */
+/** Thrown if a chunk contains bytes that are invalid in its encoding. */
 export class InvalidText extends Error {
   /** The text of the chunk up to the invalid bytes. */
   readonly before: string;
@@ -21,8 +24,9 @@ export class InvalidText extends Error {
 }
 
 /**
- * The encodings for which Node.js uses other tables than the Encoding Standard, with their names in
- * iconv-lite. Those tables lack common characters, and decode some of them wrongly without an error.
+ * Maps encodings to their iconv-lite names. These are decoded with iconv-lite because Node.js's own
+ * tables for them deviate from the Encoding Standard: they lack common characters and silently
+ * decode others incorrectly.
  */
 const standardTables: Readonly<Record<string, string>> = {
   big5: 'big5hkscs',
@@ -35,7 +39,9 @@ const standardTables: Readonly<Record<string, string>> = {
 /** DOS and Windows code pages, many of which the Encoding Standard does not name. */
 const codePage = /^(?:cp|ibm|ms|windows)-?(\d+)$/i;
 
-/** Returns a decoder that refuses invalid bytes, or undefined if the label names no known encoding. */
+/**
+ * Returns a decoder that rejects invalid bytes, or undefined if the label is not a known encoding.
+ */
 export function decoderFor(label: string): ChunkDecoder | undefined {
   const encoding = standardName(label);
   if (encoding !== undefined) {
@@ -68,7 +74,9 @@ function builtInDecoder(encoding: string): ChunkDecoder {
   };
 }
 
-/** None of these encodings can represent U+FFFD, so that character always indicates invalid bytes. */
+/**
+ * None of these encodings can represent U+FFFD, so that character always indicates invalid bytes.
+ */
 function tableDecoder(encoding: string, table: string): ChunkDecoder {
   const decoder = iconv.getDecoder(table as Parameters<typeof iconv.getDecoder>[0]);
   return {

@@ -1,21 +1,32 @@
-/** How many columns a text takes on a terminal. */
+/** Returns the number of terminal columns that a string occupies. */
 export type TextWidth = (text: string) => number;
 
 /**
- * Only this many characters of a text are measured, and each further one counts as one column. The time to find the graphemes of a
- * text grows with the square of its length, and no table aligns a column this wide.
+ * The number of characters at the start of a string whose display width is measured. Each further
+ * character is assumed to be one terminal column wide. Measuring more would be slow, because
+ * grapheme segmentation takes quadratic time, and pointless, because tables don't align values this
+ * long.
  */
 export const MEASURED_LENGTH = 256;
 
-/** Finds a character that may not take one column: all but the letters and signs of Latin, Greek and Cyrillic scripts. */
+/**
+ * Matches characters that may not be exactly one column wide: anything other than Latin, Greek and
+ * Cyrillic letters and symbols.
+ */
 const otherCharacter = /[^ -~\u00a0-\u00ac\u00ae-\u02ff\u0370-\u0482]/;
 
-/** The width of a text whose characters take one column each. Undefined for other texts: see `loadTextWidth`. */
+/**
+ * Returns the width of a string whose characters are all one column wide. Returns undefined for
+ * other strings, which need `loadTextWidth`.
+ */
 export function simpleWidth(text: string): number | undefined {
   return otherCharacter.test(text.slice(0, MEASURED_LENGTH)) ? undefined : text.length;
 }
 
-/** A function that measures all scripts. Its library takes 50 ms and 4 MB, so load it when the first text needs it. */
+/**
+ * Loads a width function that supports all scripts. Its library costs 50 ms and 4 MB to load, so
+ * call this only when a string needs it.
+ */
 export async function loadTextWidth(): Promise<TextWidth> {
   const { default: stringWidth } = await import('string-width');
   return (text) =>

@@ -12,21 +12,26 @@ import { RequestTrace } from './sessions/request-trace.ts';
 import type { Session } from './sessions/session.ts';
 import { Shared, type SharedDependencies } from './sessions/shared.ts';
 
-/** The dependencies of `Gateway`. */
 export interface GatewayDependencies extends Omit<SharedDependencies, 'engine' | 'clientMemory'> {
   readonly engine: Engine;
-  /** Makes a new engine after the present one failed with `cause`. Must not reject: the server needs an engine. */
+  /**
+   * Creates a new SQLite engine after the current one has failed with `cause`. The promise must not
+   * reject, because the server cannot run without an engine.
+   */
   readonly replaceEngine: (cause: unknown) => Promise<Engine>;
-  /** Called when `limits.maxClientMemoryBytes` is reached, with the memory of the client that has to free it. */
+  /**
+   * Called when all clients together exceed `limits.maxClientMemoryBytes`, and the client that
+   * holds the most memory is forced to free it. `heldBytes` is the amount that this client held.
+   */
   readonly onClientMemoryFull: (heldBytes: number) => void;
   readonly trace?: Trace;
 }
 
-/** All client sessions of this server. */
+/** Manages all client sessions on this server. */
 export class Gateway implements LeadershipListener {
   readonly shared: Shared;
   readonly #sessions = new Set<Session>();
-  /** By the number of the connection. */
+  /** The request loop of each connected client, keyed by connection id. */
   readonly #loops = new Map<number, RequestLoop>();
   /** Sessions that have opened a database. */
   readonly #admitted = new Set<Session>();
@@ -55,14 +60,14 @@ export class Gateway implements LeadershipListener {
     return this.#sessions.size;
   }
 
-  /** Sessions whose request is under way. */
+  /** The number of sessions with a request in flight. */
   get busySessionCount(): number {
     let count = 0;
     for (const session of this.#sessions) if (session.task.busy) count++;
     return count;
   }
 
-  /** The requests for SQL that are not answered yet, the oldest first. */
+  /** Returns the SQL requests in flight, oldest first. */
   runningStatements(): RunningStatement[] {
     const statements: RunningStatement[] = [];
     for (const [id, { statement }] of this.#loops) {
@@ -71,22 +76,27 @@ export class Gateway implements LeadershipListener {
     return statements.sort((a, b) => b.forMs - a.forMs);
   }
 
-  /** The connected clients, and what they do. */
+  /** Returns the status of every connected client. */
   sessions(): SessionStatus[] {
     return Array.from(this.#loops, ([id, loop]) => ({ id, ...loop.status }));
   }
 
-  /** For an operator: ends the running statement of a client, or else its open transaction. */
+  /**
+   * Interrupts a client's running statement on behalf of an operator, or rolls back its open
+   * transaction if no statement is running.
+   */
   interrupt(connection: number): Interruption {
     return this.#loops.get(connection)?.session.interrupt() ?? 'gone';
   }
 
-  /** A number for another client of this server. Operators name clients by it. */
+  /** Allocates a connection id. Operators use these ids to refer to clients. */
   nextConnectionId(): number {
     return ++this.#lastConnection;
   }
 
-  /** Serves a client that has just connected. Each of its requests is checked against what `identity` may do. */
+  /**
+   * Starts serving a newly connected client. Each of its requests is authorized against `identity`.
+   */
   accept(output: Output, identity: Identity): RequestLoop {
     const connection = this.nextConnectionId();
     const events = {

@@ -1,23 +1,37 @@
-/** A result that is kept only to save work, and can be made again by running its query. */
+/** A cached result that can be recomputed by rerunning its query. */
 export interface Evictable {
-  /** How many bytes `evict` would free for each subscriber that profits from them. */
+  /**
+   * The benefit of evicting this result: the number of bytes that `evict` would free, divided by
+   * the number of subscribers that use the result.
+   */
   readonly evictionGain: number;
   evict(): void;
 }
 
-/** Large results must leave this part of the limit free, so that small queries always work. */
+/**
+ * The fraction of the limit that large results may not use, so that small queries can always run.
+ */
 const RESERVED_SHARE = 1 / 8;
-/** Shares up to this size may use the reserve. */
+/** Allocations up to this size may use the reserved memory. */
 const SMALL_SHARE_BYTES = 128 * 1024;
-/** An eviction frees this part of the limit more than it must, so that evictions are rare. */
+/**
+ * When results must be evicted, this additional fraction of the memory limit is freed beyond what
+ * is needed, so that evictions are rare.
+ */
 const SLACK_SHARE = 1 / 32;
 
-/** The largest share that fits into a limit when nothing else is held. */
+/**
+ * Returns the size of the largest allocation that fits within the limit when no other memory is in
+ * use.
+ */
 export function largestShareBytes(limitBytes: number): number {
   return Math.floor(limitBytes * (1 - RESERVED_SHARE));
 }
 
-/** Running queries and unread results have used up --max-live-memory. A later attempt may succeed. */
+/**
+ * Thrown when running queries and unread results have exhausted --max-live-memory. A retry may
+ * succeed.
+ */
 export class LiveMemoryFull extends Error {
   override readonly name = 'LiveMemoryFull';
 
@@ -27,21 +41,25 @@ export class LiveMemoryFull extends Error {
 }
 
 /**
- * Counts the results of live queries against --max-live-memory: those that are being built, kept
- * and sent. The budget is separate from --max-client-memory, so no other client pays for them.
+ * Charges live query results to --max-live-memory while they are being built, cached or sent. This
+ * budget is separate from --max-client-memory, so live queries cannot take memory from other
+ * clients.
  */
 export class LiveMemory {
   readonly evictables = new Set<Evictable>();
   readonly #limitBytes: number;
   readonly #counts: { memoryBytes: number };
 
-  /** @param counts holds the bytes in use, for the metrics */
+  /** @param counts tracks the bytes in use, for the metrics */
   constructor(limitBytes: number, counts: { memoryBytes: number }) {
     this.#limitBytes = limitBytes;
     this.#counts = counts;
   }
 
-  /** Changes the size of a share, and evicts kept results if necessary. Returns false if there is no room. */
+  /**
+   * Resizes an allocation, evicting cached results if necessary. Returns false if there is not
+   * enough memory.
+   */
   resize(fromBytes: number, toBytes: number): boolean {
     const counts = this.#counts;
     const moreBytes = toBytes - fromBytes;
@@ -67,7 +85,9 @@ export class LiveMemory {
   }
 }
 
-/** A part of the memory for live queries. It is freed when its last user has released it. */
+/**
+ * A reference-counted reservation of `LiveMemory`, which is freed when its last user releases it.
+ */
 export class LiveShare {
   readonly #memory: LiveMemory;
   #bytes = 0;
@@ -81,12 +101,17 @@ export class LiveShare {
     return this.#bytes;
   }
 
-  /** Whether one `release` would not free the memory. */
+  /**
+   * Whether the share has more than one reference, so that a single `release` would not free it.
+   */
   get hasOtherUsers(): boolean {
     return this.#users > 1;
   }
 
-  /** Returns false, and keeps its size, if there is no room. Shrinking always succeeds. */
+  /**
+   * Returns false and leaves the size unchanged if there is not enough memory. Shrinking always
+   * succeeds.
+   */
   resize(bytes: number): boolean {
     if (!this.#memory.resize(this.#bytes, bytes)) return false;
     this.#bytes = bytes;

@@ -3,35 +3,38 @@ import type { Pacer } from './pacer.ts';
 import type { Result } from './result-line.ts';
 import { patchBetween, patchWorkBytes } from './result-patch.ts';
 
-/** A line for subscribers. Retain its share for as long as you use it. */
+/** A line to send to subscribers. Retain `share` for as long as the line is in use. */
 export interface Update {
   readonly line: Buffer;
-  /** Identifies the result that a subscriber has after this line. */
+  /** The digest of the result that a subscriber has after receiving this line. */
   readonly digest: string;
   readonly share: LiveShare;
 }
 
-/** A subscriber, as the cache needs it. */
+/** The part of a subscriber's state that the cache needs. */
 export interface Recipient {
   readonly takesPatches: boolean;
-  /** Identifies the result that it was sent last. */
+  /** The digest of the last result sent to the subscriber. */
   readonly digest: string | undefined;
 }
 
-/** The memory of a kept patch beside its bytes. */
+/** The memory overhead of a cached patch, in addition to its contents. */
 const PATCH_OVERHEAD_BYTES = 512;
 
 /**
- * Keeps the latest result of one query, and the patches that lead to it from the results that its
- * subscribers have. When memory is short, all of it may be evicted. The query then has to run again
- * for a subscriber that lacks the result, and the next change is sent in full.
+ * Caches a query's latest result, and the patches that bring its subscribers up to date. Under
+ * memory pressure, the entire cache may be evicted. The query must then rerun for any subscriber
+ * that lacks the result, and the next change is sent in full.
  */
 export class ResultCache implements Evictable {
   readonly #memory: LiveMemory;
   readonly #pacer: Pacer;
   readonly #recipients: ReadonlySet<Recipient>;
   #result: (Result & Update) | undefined;
-  /** By the digest of the result that each applies to, the oldest first. Each leads to a later entry, or to the result. */
+  /**
+   * The cached patches, oldest first, keyed by the digest of the result that each applies to. They
+   * form a chain: each produces either the input of a later patch or the latest result.
+   */
   readonly #patches = new Map<string, Update>();
   #patchBytes = 0;
 
@@ -47,13 +50,19 @@ export class ResultCache implements Evictable {
     return (share.bytes + this.#patchBytes) / Math.max(1, this.#recipients.size);
   }
 
-  /** Returns the next line for a subscriber that lacks the latest result, unless that was evicted. */
+  /**
+   * Returns the next line for a subscriber that is not up to date, or undefined if the result was
+   * evicted.
+   */
   nextFor({ digest, takesPatches }: Recipient): Update | undefined {
     const patch = takesPatches && digest !== undefined ? this.#patches.get(digest) : undefined;
     return patch ?? this.#result;
   }
 
-  /** Prepares the patch for `put`, if anybody wants one and there is room. The caller has to release its share. */
+  /**
+   * Computes the patch to pass to `put`, if any subscriber accepts patches and there is enough
+   * memory. The caller must release the patch's memory share.
+   */
   async patchTo(result: Result): Promise<Update | undefined> {
     const before = this.#result;
     if (before === undefined || before.digest === result.digest) return undefined;
@@ -71,7 +80,10 @@ export class ResultCache implements Evictable {
     return line && { line, digest: result.digest, share };
   }
 
-  /** Makes `result` the latest one, and retains the shares of whatever it keeps. */
+  /**
+   * Stores `result` as the latest result, and retains the memory shares of everything that is
+   * cached.
+   */
   put(result: Result & Update, patch: Update | undefined): void {
     const before = this.#result;
     if (before?.digest === result.digest) return;
@@ -92,9 +104,15 @@ export class ResultCache implements Evictable {
     for (const base of this.#patches.keys()) this.#dropPatch(base);
   }
 
-  /** Older patches stay while a slow subscriber needs them, and they are cheaper than the full result. */
+  /**
+   * Adds the patch that applies to the result with digest `base`. Older patches are kept only while
+   * a slow subscriber still needs them, and only as long as their total size does not exceed that
+   * of the full result.
+   */
   #addPatch(base: string, patch: Update, resultBytes: number): void {
-    // A result may come back. Its newer patch then skips the detour.
+    // A query's result can return to an earlier value, so the cache may already hold a patch that
+    // applies to this same result. Replace it with the new patch, which skips the results in
+    // between.
     this.#dropPatch(base);
     patch.share.retain();
     this.#patches.set(base, patch);
@@ -113,7 +131,7 @@ export class ResultCache implements Evictable {
     share?.release();
   }
 
-  /** The digests of the results that readers of patches have. */
+  /** Returns the digests of the results held by subscribers that accept patches. */
   #patchBases(): Set<string> {
     const digests = new Set<string>();
     for (const { digest, takesPatches } of this.#recipients) {

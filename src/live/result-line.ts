@@ -8,13 +8,18 @@ import type { Rows, RowsReader } from '../sessions/wire-session.ts';
 import type { Pacer } from './pacer.ts';
 
 /**
- * `json`: an object for each row. `arrays`: the names in `columns`, and an array for each row. `typed`: the same with the declared `types`,
- * and with `{"base64":…}` for a blob, which otherwise looks like a text.
+ * The JSON formats of a result:
+ * - `json`: one object per row.
+ * - `arrays`: the column names in `columns`, and one array per row.
+ * - `typed`: like `arrays`, plus the declared `types`. Blobs are written as `{"base64":…}` to
+ *   distinguish them from strings.
  */
 export const resultFormats = ['json', 'arrays', 'typed'] as const;
 export type ResultFormat = (typeof resultFormats)[number];
 
-/** The result of a query as JSON without a line feed. Results are equal when their digests are. */
+/**
+ * A query's result as a line of JSON, without the trailing newline. Results are compared by digest.
+ */
 export interface Result {
   readonly line: Buffer;
   readonly digest: string;
@@ -23,22 +28,22 @@ export interface Result {
   readonly rowsStart: number;
 }
 
-/** Makes a `Result` of the rows of one run. */
+/** Builds a `Result` from the rows of one run. */
 export class ResultLine implements RowsReader {
   readonly #format: ResultFormat;
   readonly #pacer: Pacer;
   readonly #onSize: (bytes: number) => void;
   #pieces: Buffer[] = [];
   #bytes = 0;
-  /** The text behind the pieces. */
+  /** Text that has not yet been flushed to `#pieces`. */
   #tail = '';
   #hash = createHash('sha256');
-  /** What stands before each value of a row. Undefined: no batch has come. */
+  /** The prefix for each value in a row. Undefined until the first batch arrives. */
   #keys: readonly string[] | undefined;
   #rowCount = 0;
   #rowsStart = 0;
 
-  /** @param onSize hears how the line grows, and throws when it is too long */
+  /** @param onSize called with the line's size as it grows, and throws if the line is too long */
   constructor(format: ResultFormat, pacer: Pacer, onSize: (bytes: number) => void) {
     this.#format = format;
     this.#pacer = pacer;
@@ -66,7 +71,7 @@ export class ResultLine implements RowsReader {
     return true;
   }
 
-  /** Call it after the last rows. */
+  /** Completes the line. Call this after the last batch of rows. */
   async end(): Promise<Result> {
     this.#tail += ']}';
     this.#flush();

@@ -1,10 +1,11 @@
 /**
- * Describes a result of the format `typed` in terms of the previous one:
+ * A patch describes a `typed` result in terms of the previous one:
  *
  *     {"patch":[{"from":0,"count":41},{"rows":[[42,"new"]]},{"from":42,"count":958}]}
  *
- * The new result is the concatenation of the pieces. Rows are matched by their bytes, so the patch
- * is exact without a key, and for duplicates and any order. Only its size depends on heuristics.
+ * The new result is the concatenation of the pieces. Rows are matched by their bytes, so a patch
+ * needs no key, and is exact even with duplicate or reordered rows. Only its size depends on
+ * heuristics.
  */
 import { randomInt } from 'node:crypto';
 import { STEP_WORK, type Work } from '../runtime/slices/time-slice.ts';
@@ -12,11 +13,14 @@ import type { Result } from './result-line.ts';
 
 type Rendered = Pick<Result, 'line' | 'rowCount' | 'rowsStart'>;
 
-/** Rows with fewer bytes than this are shorter than a piece that refers to them. */
+/** A run of rows smaller than this is cheaper to send than a reference to it. */
 const LEAST_COPY_BYTES = 32;
-/** Among equal rows, a match is sought at these distances from where the last match would continue. */
+/**
+ * When the old result has several rows that match a new row, these offsets are tried first. They
+ * are relative to the position in the old result at which the previous match would continue.
+ */
 const NEARBY = [0, 1, -1, 2, -2, 3, -3, 4, -4] as const;
-/** Other work may run after this many rows or bytes. */
+/** Yield to other work after this many rows or bytes. */
 const STEP_ROWS = 2048;
 const STEP_BYTES = 64 * 1024;
 
@@ -24,16 +28,19 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const CLOSING_BRACKET = 0x5d;
 const FNV_PRIME = 0x01000193;
-/** A random seed keeps anybody from preparing rows whose hashes collide. */
+/** A random seed prevents an attacker from crafting rows whose hashes collide. */
 const hashSeed = randomInt(2 ** 31);
 
-/** The most memory that `patchBetween` needs while it works. */
+/** Returns an upper bound on the working memory of `patchBetween`. */
 export function patchWorkBytes(before: Rendered, after: Rendered): number {
   const indexBytes = 8 * (before.rowCount + after.rowCount) + 4 * tableSizeFor(before.rowCount);
   return indexBytes + 2 * after.line.length;
 }
 
-/** Returns the patch as a line, or undefined if the columns differ or the full result is no longer. */
+/**
+ * Returns the patch as a line, or undefined if the columns differ or the patch is not shorter than
+ * the full result.
+ */
 export function* patchBetween(before: Rendered, after: Rendered): Work<Buffer | undefined> {
   const headOf = ({ line, rowsStart }: Rendered): Buffer => line.subarray(0, rowsStart);
   if (!headOf(before).equals(headOf(after))) return undefined;
@@ -41,7 +48,10 @@ export function* patchBetween(before: Rendered, after: Rendered): Work<Buffer | 
   const rows = yield* RowIndex.of(after);
   const firstWith = yield* firstRowsByHash(old.hashes);
   const patch = new PatchWriter(rows);
-  /** The position of the last copied row in the old result, minus that in the new one. */
+  /**
+   * The offset between the two results at the last match: the matched row's position in the old
+   * result minus its position in the new one.
+   */
   let shift = 0;
   for (let row = 0; row < rows.count && patch.isShorter; ) {
     const first = firstWith(rows.hashes[row] as number);
@@ -50,7 +60,8 @@ export function* patchBetween(before: Rendered, after: Rendered): Work<Buffer | 
     const isWorthIt =
       count > 0 && (patch.continues(row, from) || rows.byteLength(row, count) >= LEAST_COPY_BYTES);
     if (isWorthIt) {
-      // Different rows can have the same hash. That is rare enough to send the full result.
+      // Compare the bytes to rule out a hash collision. Collisions are rare enough that we simply
+      // fall back to the full result.
       if (!old.bytes(from, count).equals(rows.bytes(row, count))) return undefined;
       patch.copy(row, from, count);
       shift = from - row;
@@ -61,7 +72,7 @@ export function* patchBetween(before: Rendered, after: Rendered): Work<Buffer | 
   return patch.end();
 }
 
-/** Finds the longest run of old rows that have the hashes of the new rows from `row` on. */
+/** Finds the longest run of old rows whose hashes match those of the new rows starting at `row`. */
 function longestMatch(
   old: RowIndex,
   rows: RowIndex,
@@ -79,18 +90,25 @@ function longestMatch(
     best.count = count;
   };
   for (const distance of NEARBY) consider(expected + distance);
-  // Behind the last change, both results end alike.
+  // Also try aligning the ends of the two results, since the rows after the last change form a
+  // common suffix.
   consider(row + old.count - rows.count);
   consider(first);
   return best;
 }
 
-/** The position and the hash of each row of a line. Typed arrays keep millions of rows off the heap. */
+/**
+ * The offset and hash of each row in a line. Typed arrays keep millions of rows off the JavaScript
+ * heap.
+ */
 class RowIndex {
   readonly count: number;
   readonly hashes: Int32Array;
   readonly line: Buffer;
-  /** Has one more entry than there are rows. Each row is followed by one byte of punctuation. */
+  /**
+   * Each row's start offset, plus a final sentinel. Each row is followed by one byte of
+   * punctuation.
+   */
   readonly #starts: Uint32Array;
   #row = 0;
   #hash = hashSeed;
@@ -114,7 +132,7 @@ class RowIndex {
     this.#starts[0] = rowsStart;
   }
 
-  /** The JSON of `count` rows, with commas between them. */
+  /** Returns the JSON of `count` rows, separated by commas. */
   bytes(row: number, count: number): Buffer {
     const start = this.#starts[row] as number;
     return this.line.subarray(start, start + this.byteLength(row, count));
@@ -124,7 +142,10 @@ class RowIndex {
     return (this.#starts[row + count] as number) - (this.#starts[row] as number) - 1;
   }
 
-  /** Returns where the next scan begins. No value is an array, so a bracket outside of a string ends its row. */
+  /**
+   * Scans part of the line, and returns the offset at which to resume. Values are never arrays, so
+   * a closing bracket outside a string ends a row.
+   */
   #scan(start: number, end: number): number {
     const { line } = this;
     let hash = this.#hash;
@@ -136,7 +157,8 @@ class RowIndex {
       if (byte === QUOTE) isInString = !isInString;
       else if (byte === BACKSLASH) hash = Math.imul(hash ^ (line[at++] as number), FNV_PRIME);
       else if (byte === CLOSING_BRACKET && !isInString) {
-        // The table uses the low bits, which FNV mixes poorly.
+        // Fold in the high bits, because the hash table uses only the low bits, which FNV mixes
+        // poorly.
         this.hashes[this.#row++] = hash ^ (hash >>> 15);
         this.#starts[this.#row] = ++at;
         hash = hashSeed;
@@ -152,7 +174,10 @@ function tableSizeFor(rowCount: number): number {
   return 2 ** Math.ceil(Math.log2(2 * rowCount + 1));
 }
 
-/** Builds a hash table. The returned function finds the first row that has a hash, or else -1. */
+/**
+ * Builds a hash table, and returns a function that finds the first row with a given hash, or -1 if
+ * there is none.
+ */
 function* firstRowsByHash(hashes: Int32Array): Work<(hash: number) => number> {
   const table = new Int32Array(tableSizeFor(hashes.length)).fill(-1);
   const mask = table.length - 1;
@@ -169,13 +194,19 @@ function* firstRowsByHash(hashes: Int32Array): Work<(hash: number) => number> {
   return (hash) => table[slotOf(hash)] as number;
 }
 
-/** Writes the pieces of a patch. Rows that no copy covers are written out. */
+/**
+ * Writes the pieces of a patch. Rows that are not copied from the old result are included
+ * literally.
+ */
 class PatchWriter {
   readonly #rows: RowIndex;
   readonly #buffer: Buffer;
   #length = 0;
   #separator = '';
-  /** The last copy is held back, because the next one may extend it. */
+  /**
+   * The most recent range of rows to copy from the old result. It is not written to the patch yet,
+   * because the next range may extend it.
+   */
   #copy = { from: 0, count: 0 };
   /** The first new row that no piece covers yet. */
   #nextRow = 0;
@@ -191,13 +222,19 @@ class PatchWriter {
     return this.#length < this.#buffer.length;
   }
 
-  /** Whether a copy would only extend the last one. */
+  /**
+   * Returns true if copying old row `from` to new row `row` would merely extend the most recent
+   * copied range.
+   */
   continues(row: number, from: number): boolean {
     const { count, from: start } = this.#copy;
     return count > 0 && row === this.#nextRow && from === start + count;
   }
 
-  /** Makes the new rows from `row` on a copy of the old rows from `from` on. */
+  /**
+   * Records that the `count` new rows starting at `row` are a copy of the old rows starting at
+   * `from`.
+   */
   copy(row: number, from: number, count: number): void {
     if (!this.continues(row, from)) {
       this.#writeUpTo(row);
@@ -211,7 +248,8 @@ class PatchWriter {
     this.#writeUpTo(this.#rows.count);
     this.#write(']}');
     if (!this.isShorter) return undefined;
-    // A kept patch must not pin a larger buffer, such as a slab of Node's pool.
+    // Copy the patch into a buffer of its own, so that caching it does not pin a larger one, such
+    // as a slab of Node's pool.
     const line = Buffer.allocUnsafeSlow(this.#length);
     this.#buffer.copy(line);
     return line;
@@ -230,7 +268,7 @@ class PatchWriter {
     this.#separator = ',';
   }
 
-  /** Whatever does not fit is cut off, which leaves the buffer full and `isShorter` false. */
+  /** Truncates anything that does not fit, which leaves the buffer full and `isShorter` false. */
   #write(text: string | Buffer): void {
     if (!this.isShorter) return;
     this.#length +=

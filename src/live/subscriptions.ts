@@ -1,31 +1,36 @@
 import type { Shared } from '../gateway/sessions/shared.ts';
 import type { ClientStatus, SubscriptionCounts } from '../operations/observe/operations.ts';
 
-/** `changes`: the feed of a database. `live`: a live query. */
+/** `changes` for a database's change feed, or `live` for a live query. */
 export type SubscriptionKind = keyof SubscriptionCounts;
 
-/** An answer that goes on until somebody ends it. */
+/** A streaming response that stays open until the client or the server closes it. */
 export interface Subscription extends Pick<ClientStatus, 'client' | 'database' | 'sql' | 'user'> {
   readonly kind: SubscriptionKind;
-  /** The client has not read what was sent to it. */
+  /** Whether the subscription is waiting for the client to read data that was already sent. */
   readonly waitsForClient: boolean;
-  /** Tells the client the reason, and ends the answer. */
+  /** Sends the reason to the client and ends the response. */
   stop(reason: 'killed' | 'stopping'): void;
 }
 
-/** The dependencies of `Subscriptions`. */
 export interface SubscriptionsDependencies {
   /** The value of --max-subscriptions. */
   readonly limit: number;
-  /** A number that no connection has: `dqlited kill` takes both. */
+  /**
+   * Allocates an id from the same sequence as connection ids, because `dqlited kill` accepts the id
+   * of either a connection or a subscription.
+   */
   readonly nextId: () => number;
-  /** Is told whether this server has subscribers: as a follower it then applies each commit at once. */
+  /**
+   * Notified of whether this server has subscribers. If it does, a follower applies each commit
+   * immediately.
+   */
   readonly following: { want(isWanted: boolean): void };
-  /** Subscriptions have the limits and the audit trail of sessions. */
+  /** Subscriptions use the same limits and audit trail as sessions. */
   readonly shared: Pick<Shared, 'clientMemory' | 'clock' | 'limits' | 'onAudit'>;
 }
 
-/** All subscriptions of this server: their limit, and what operators see of them. */
+/** Tracks this server's subscriptions, enforces their limit, and lists them for operators. */
 export class Subscriptions {
   readonly limit: number;
   readonly shared: SubscriptionsDependencies['shared'];
@@ -45,7 +50,10 @@ export class Subscriptions {
     this.#following = deps.following;
   }
 
-  /** Returns why the subscription is refused. Undefined: it is open until `remove`. */
+  /**
+   * Registers a subscription until `remove` is called. Returns the reason if it is rejected, and
+   * undefined otherwise.
+   */
   add(subscription: Subscription): 'stopping' | 'full' | undefined {
     if (this.#isStopping) return 'stopping';
     if (this.#open.size >= this.limit) return 'full';
@@ -60,7 +68,7 @@ export class Subscriptions {
     this.#following.want(this.#open.size > 0);
   }
 
-  /** The lines for `dqlited sessions`. */
+  /** Returns the entries that `dqlited sessions` shows. */
   list(): ClientStatus[] {
     const { clock, limits } = this.shared;
     return Array.from(this.#open, ([subscription, { id, since }]) => ({
@@ -76,14 +84,17 @@ export class Subscriptions {
     }));
   }
 
-  /** For an operator: ends a subscription. False: none has this number. */
+  /** Ends a subscription at an operator's request. Returns false if no subscription has this id. */
   kill(wanted: number): boolean {
     const found = [...this.#open].find(([, { id }]) => id === wanted)?.[0];
     found?.stop('killed');
     return found !== undefined;
   }
 
-  /** Sends all clients to other servers. Otherwise a server that stops would wait for answers that never end. */
+  /**
+   * Ends all subscriptions, so that their clients move to other servers. Otherwise a shutdown would
+   * wait for responses that never finish.
+   */
   stop(): void {
     this.#isStopping = true;
     for (const subscription of this.#open.keys()) subscription.stop('stopping');

@@ -1,17 +1,23 @@
 import { createRequire } from 'node:module';
 
-/** All functions and classes that the addon in `native-aio/` exports. */
+/** The exports of the addon in `native-aio/`. */
 export type NativeAddon = typeof import('../../native-aio/addon.d.ts');
 
-/** The addon, or the reason why it cannot be loaded here. */
+/** The addon, or the reason why it could not be loaded. */
 export type LoadedAddon =
   | { readonly addon: NativeAddon; readonly reason?: undefined }
   | { readonly addon?: undefined; readonly reason: string };
 
-/** The path to the addon from this file: first from src/native, then from its compiled copy in dist/src/native. */
+/**
+ * The possible paths to the addon, relative to this file. The first applies in the source tree
+ * (src/native), and the second in the compiled copy (dist/src/native).
+ */
 const PATHS = ['../../native-aio/index.js', '../../../native-aio/index.js'];
 
-/** Loads the addon. Never throws: without the addon the result has a `reason`, and the server works without it. */
+/**
+ * Loads the addon. Never throws: if the addon is unavailable, the result has a `reason` and the
+ * server runs without it.
+ */
 export function loadNativeAddon(): LoadedAddon {
   const require = createRequire(import.meta.url);
   for (const path of PATHS) {

@@ -5,17 +5,18 @@ import { loadNativeAddon, type NativeAddon } from './addon.ts';
 import { testNetwork } from './test-network.ts';
 
 /**
- * Whether Node.js cannot open abstract unix sockets correctly. Versions before 22 add zero bytes to the name. The
- * kernel takes that for a different name, so other programs do not find the socket. On these versions the addon opens
- * such sockets.
+ * Whether abstract Unix sockets must be opened by the native addon. Node.js before version 22 pads
+ * the socket's name with zero bytes. The kernel treats the padded name as a different one, so other
+ * programs cannot find the socket.
  */
 const needsAddon = Number(process.versions.node.split('.')[0]) < 22;
 
 type TcpOptions = Omit<TcpNetConnectOpts, 'host' | 'port'>;
 
 /**
- * Connects to a server, as `net.connect` does. `options` are used only for TCP.
- * @throws when the endpoint is an abstract unix socket, and this version of Node.js needs the addon for it but has none
+ * Connects to a server, like `net.connect`. `options` apply only to TCP.
+ * @throws if the endpoint is an abstract Unix socket that requires the addon, and the addon is
+ * missing
  */
 export function connectTo(endpoint: Endpoint, options: TcpOptions): Socket {
   const network = testNetwork();
@@ -37,8 +38,8 @@ function openSocket(endpoint: Endpoint, options: TcpOptions): Socket {
 }
 
 /**
- * Resolves when the server listens. Rejects with the error of the operating system.
- * @param backlog How many new connections the kernel keeps until the server accepts them.
+ * Resolves once the server is listening, or rejects with the system error.
+ * @param backlog the length of the kernel's accept queue
  */
 export async function listenOn(server: Server, endpoint: Endpoint, backlog: number): Promise<void> {
   if ('path' in endpoint) expectLinux();

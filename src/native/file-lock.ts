@@ -2,13 +2,17 @@ import { spawnSync } from 'node:child_process';
 import { UsageError } from '../base/errors.ts';
 import { loadNativeAddon } from './addon.ts';
 
-/** `held`: another process has the lock. `no flock`: both the addon and the program `flock` are missing. */
+/**
+ * `held` means that another process has the lock. `no flock` means that neither the addon nor the
+ * `flock` utility is available.
+ */
 export type LockOutcome = 'locked' | 'held' | 'no flock';
 
 /**
- * Locks an open file with `flock`, without waiting. The lock ends when the descriptor is closed, and so also when the process is killed.
+ * Tries to lock an open file with `flock`, without blocking. The lock is released when the
+ * descriptor is closed, even if the process is killed.
  *
- * @throws UsageError when the file system does not support locks
+ * @throws UsageError if the file system does not support locks
  */
 export function lockFile(descriptor: number): LockOutcome {
   const { addon } = loadNativeAddon();
@@ -21,8 +25,8 @@ export function lockFile(descriptor: number): LockOutcome {
 }
 
 /**
- * Locks the file with the program `flock`, which inherits the open file. The lock belongs to the open file and not to a
- * process, so this process still holds the lock after that program has ended.
+ * Locks the file by running the `flock` utility on an inherited descriptor. The lock belongs to the
+ * open file description rather than to a process, so we still hold it after the utility exits.
  */
 function lockByProgram(descriptor: number): LockOutcome {
   const { error, status } = spawnSync('flock', ['-x', '-n', '3'], {
@@ -30,7 +34,7 @@ function lockByProgram(descriptor: number): LockOutcome {
   });
   if (status === 0) return 'locked';
   if (status === 1) return 'held';
-  // 126 and 127 are the exit codes of a script that cannot run the real program.
+  // A wrapper script exits with 126 or 127 if it cannot run the real program.
   if (error !== undefined || status === 126 || status === 127) return 'no flock';
   throw cannotLock(`flock has ended with exit code ${status}`);
 }

@@ -11,10 +11,10 @@ import { readFile, stat } from 'node:fs/promises';
 import { setPriority } from 'node:os';
 import type { OperatingSystem, ThreadActivity, ThreadTimes } from './operating-system.ts';
 
-/** The kernel's unit for processor time. */
+/** The length of a clock tick, the kernel's unit of CPU time. */
 const tickMs = 10;
 
-/** Linux, which answers most questions in /proc. */
+/** The Linux implementation, which gets most of its information from /proc. */
 export const linuxSystem: OperatingSystem = {
   hasAbstractSockets: true,
   threads: () => readdirSync('/proc/self/task').map(Number),
@@ -39,21 +39,22 @@ function setThreadPriority(priority: number, thread = 0): boolean {
   }
 }
 
-/** Reads proc_pid_stat(5). The number of the main thread is that of the process. */
+/** Reads proc_pid_stat(5). The main thread's id equals the process id. */
 function activityOf(thread: 'calling' | 'main'): ThreadActivity {
   const folder = thread === 'main' ? `/proc/self/task/${process.pid}` : '/proc/thread-self';
   const text = readFileSync(`${folder}/stat`, 'latin1');
-  // The name of the thread, in parentheses, may hold blanks.
+  // Skip past the thread name before splitting, because the name (in parentheses) may contain
+  // spaces.
   const [state, ...fields] = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const processorMs = (Number(fields[10]) + Number(fields[11])) * tickMs;
   return { processorMs, sleeps: state === 'S' };
 }
 
-/** Reads proc_pid_schedstat(5). Some containers and kernels do not have it. */
+/** Reads proc_pid_schedstat(5), which some containers and kernels lack. */
 function openThreadTimes(): ReturnType<OperatingSystem['openThreadTimes']> {
   const text = Buffer.alloc(64);
   try {
-    // The file stays open, because it is read often.
+    // Keep the file open, because it is read frequently.
     const file = openSync('/proc/thread-self/schedstat', 'r');
     const read = (): ThreadTimes => {
       const length = readSync(file, text, 0, text.length, 0);
@@ -74,7 +75,11 @@ function pathOfDescriptor(descriptor: number): string {
   return `/proc/self/fd/${descriptor}`;
 }
 
-/** The descriptor with which the list of descriptors was read is closed by now. */
+/**
+ * Returns the path of an open descriptor, or an empty string if it has been closed in the meantime.
+ * The latter is expected: a listing of /proc/self/fd includes the descriptor that was used to read
+ * that directory, which is closed by now.
+ */
 function targetOf(descriptor: number): string {
   try {
     return readlinkSync(pathOfDescriptor(descriptor));
@@ -83,23 +88,24 @@ function targetOf(descriptor: number): string {
   }
 }
 
-/** Reads the kernel's list of locks. Processes in other containers are not in that list. */
+/** Looks up the lock's owner in /proc/locks, which omits processes in other containers. */
 async function lockHolder(path: string): Promise<string | undefined> {
   const file = await stat(path, { bigint: true }).catch(() => undefined);
   if (file === undefined) return undefined;
   const wanted = `${deviceText(file.dev)}:${file.ino}`;
   const locks = await readFile('/proc/locks', 'latin1').catch(() => '');
-  // Lines like "1: FLOCK ADVISORY WRITE 71 fe:00:13 0 EOF".
+  // A line looks like "1: FLOCK ADVISORY WRITE 71 fe:00:13 0 EOF".
   for (const line of locks.split('\n')) {
     const [, kind, , , process, place] = line.split(/\s+/);
     if (kind !== 'FLOCK' || place !== wanted) continue;
-    // Without the addon the program `flock` takes the lock for its parent and ends: the kernel still lists its id.
+    // The listed process may no longer exist. Without the addon, the `flock` utility takes the lock
+    // for its parent and exits, but the kernel still lists the utility's pid.
     return existsSync(`/proc/${process}`) ? `process ${process}` : 'another process';
   }
   return undefined;
 }
 
-/** The major and minor number of a device, as /proc/locks prints them. */
+/** Formats a device's major and minor numbers as /proc/locks does. */
 function deviceText(device: bigint): string {
   const major = ((device >> 8n) & 0xfffn) | ((device >> 32n) & ~0xfffn);
   const minor = (device & 0xffn) | ((device >> 12n) & ~0xffn);

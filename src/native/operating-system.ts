@@ -1,44 +1,60 @@
-/** Everything that a server wants from the system and that only Linux has. Other systems have a weaker answer to each question. */
+/**
+ * The operating system services that only Linux fully provides. Other systems use a weaker fallback
+ * for each.
+ */
 export interface OperatingSystem {
-  /** Whether unix sockets can have names that are no files. */
+  /** Whether Unix sockets can have names outside the file system. */
   readonly hasAbstractSockets: boolean;
-  /** The numbers of the threads of this process. Empty when the system does not tell. */
+  /** Returns the ids of this process's threads, or an empty list if they are unavailable. */
   threads(): number[];
   /**
-   * Gives a thread a priority, from -20 (first) to 19 (last). Returns false when the system does not allow it: some service managers
-   * and containers forbid the call. The thread works all the same.
-   * @param thread one of `threads`. Default: the calling thread
+   * Sets a thread's nice value, from -20 (highest priority) to 19 (lowest). Returns false if that
+   * is not permitted, as under some service managers and containers. The thread still runs normally
+   * then.
+   * @param thread an id from `threads`. Defaults to the calling thread
    */
   setThreadPriority(priority: number, thread?: number): boolean;
-  /** How the calling thread, or the main thread, has spent its time. */
+  /** Returns the CPU time and state of the calling thread or the main thread. */
   activityOf(thread: 'calling' | 'main'): ThreadActivity;
-  /** Begins to measure the calling thread. Undefined when the system does not tell. */
+  /**
+   * Starts measuring the calling thread's scheduler times. Returns undefined if they are
+   * unavailable.
+   */
   openThreadTimes(): { read(): ThreadTimes; close(): void } | undefined;
-  /** The memory that this process has. */
+  /** Returns the resident set size of this process. */
   residentBytes(): number;
   /** The file that lists the cgroups of this process, or undefined on a system without cgroups. */
   readonly cgroupsFile?: string;
-  /** The open files and sockets of this process. */
+  /** Returns the open file descriptors of this process, including sockets. */
   descriptors(): number[];
-  /** The descriptors of the files below a folder. */
+  /** Returns the descriptors of the open files under a directory. */
   descriptorsBelow(folder: string): number[];
-  /** A path that opens the file of a descriptor again, also after the file was renamed or removed. Undefined when there is none. */
+  /**
+   * Returns a path that reopens a descriptor's file, even if it was renamed or unlinked, or
+   * undefined if there is none.
+   */
   pathOfDescriptor(descriptor: number): string | undefined;
-  /** Names the process that has locked a file with flock(2), without touching the lock. Undefined: none, or the system does not tell. */
+  /**
+   * Describes the process that holds an flock(2) lock on a file, without touching the lock.
+   * Resolves to undefined if there is none or it cannot be determined.
+   */
   lockHolder(path: string): Promise<string | undefined>;
 }
 
-/** How a thread has spent its time, as the kernel sees it. */
+/** A thread's CPU time and state, as reported by the kernel. */
 export interface ThreadActivity {
-  /** Processor time since the thread began. */
+  /** The CPU time since the thread started. */
   readonly processorMs: number;
-  /** The thread waits for something. False: it runs, waits for a processor or for the disk, or is stopped. */
+  /**
+   * Whether the thread is sleeping. False if it is running, runnable, waiting for the disk, or
+   * stopped.
+   */
   readonly sleeps: boolean;
 }
 
-/** The times of a thread since it began, as the scheduler counts them. */
+/** A thread's cumulative scheduler times. */
 export interface ThreadTimes {
   readonly ranMs: number;
-  /** The thread was ready to run, and others had the processors. */
+  /** The time that the thread was runnable but waiting for a CPU. */
   readonly waitedMs: number;
 }

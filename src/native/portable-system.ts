@@ -2,17 +2,23 @@ import { type BigIntStats, existsSync, fstatSync, readdirSync, statSync } from '
 import { join } from 'node:path';
 import type { OperatingSystem } from './operating-system.ts';
 
-/** A new file gets the lowest free descriptor. So after this many closed ones there are hardly any open ones. */
+/**
+ * The scan for open descriptors stops after this many consecutive closed ones. New files get the
+ * lowest free number, so open descriptors beyond such a gap are rare.
+ */
 const longestGap = 256;
 
-/** Any Unix, such as macOS: uses only what Node.js offers everywhere. */
+/**
+ * The implementation for other Unix systems such as macOS. It uses only portable Node.js APIs.
+ */
 export const portableSystem: OperatingSystem = {
   hasAbstractSockets: false,
   threads: () => [],
-  // Other systems keep one priority for the whole process, which may be the user's application.
+  // Not supported: these systems set the priority for the whole process, which may be the user's
+  // own application.
   setThreadPriority: () => false,
   activityOf() {
-    // The time of all threads is the nearest that Node.js tells.
+    // Node.js cannot report the CPU time of a single thread, so use that of the whole process.
     const { system, user } = process.cpuUsage();
     return { processorMs: (user + system) / 1000, sleeps: false };
   },
@@ -21,7 +27,8 @@ export const portableSystem: OperatingSystem = {
     try {
       return process.memoryUsage.rss();
     } catch {
-      // On Linux Node.js reads /proc for the present size. The largest size so far comes from a system call.
+      // `memoryUsage` fails on Linux without /proc, which Node.js needs for the current resident
+      // size. Fall back to the peak size, which comes from a system call.
       return process.resourceUsage().maxRSS * 1024;
     }
   },

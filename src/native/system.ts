@@ -3,6 +3,9 @@ import { linuxSystem } from './linux-system.ts';
 import type { OperatingSystem } from './operating-system.ts';
 import { portableSystem } from './portable-system.ts';
 
-/** The system on which this process runs. A Linux without /proc, as in some sandboxes, counts as another system. */
+/**
+ * The implementation for the current platform. Linux without /proc, as in some sandboxes, uses the
+ * portable one.
+ */
 export const system: OperatingSystem =
   process.platform === 'linux' && existsSync('/proc/self/task') ? linuxSystem : portableSystem;

@@ -2,26 +2,33 @@ import { Socket } from 'node:net';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import type { Endpoint } from '../base/address.ts';
 
-/** Which servers of a test cluster one of them cannot reach. Plain data, which may cross to another thread. */
+/**
+ * The links from one server of a test cluster to the other servers, with the state of each (cut or
+ * intact). This is plain data, so that it can be sent to another thread.
+ */
 export interface TestNetworkData {
   /** The ports of all servers. */
   readonly ports: readonly number[];
-  /** For each server a byte, which is 1 while its connection is cut. */
+  /** One byte per server, which is 1 while the link to it is cut. */
   readonly cut: SharedArrayBuffer;
 }
 
 const KEY = 'dqlited test network';
-/** How soon the connections of a server close after a cut. */
+/** The polling interval, which bounds how long connections stay open after a cut. */
 const CHECK_MS = 5;
 
-/** Lets a test cut the connections that this thread opens, and those of the threads that it starts later. */
+/**
+ * Lets a test cut the connections opened by this thread and by any threads that it starts later.
+ */
 export function useTestNetwork(data: TestNetworkData): void {
   setEnvironmentData(KEY, data as never);
 }
 
 let network: TestNetwork | undefined | null = null;
 
-/** The network of a test cluster. Undefined: this server is in no test cluster. */
+/**
+ * Returns the test cluster's network, or undefined if this server is not part of a test cluster.
+ */
 export function testNetwork(): TestNetwork | undefined {
   if (network === null) {
     const data = getEnvironmentData(KEY) as unknown as TestNetworkData | undefined;
@@ -30,11 +37,11 @@ export function testNetwork(): TestNetwork | undefined {
   return network;
 }
 
-/** Opens connections as long as the test has not cut them. */
+/** Opens connections unless the test has cut the link. */
 class TestNetwork {
   readonly #ports: readonly number[];
   readonly #cut: Uint8Array;
-  /** The open connections, with the number of the server at the other end. */
+  /** The open connections, each with the index of the remote server. */
   readonly #open = new Map<Socket, number>();
   #timer: NodeJS.Timeout | undefined;
 

@@ -2,18 +2,21 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 
-/** Bytes, or how many bytes the receiver has read since it said so last. `null`: the sender writes no more. */
+/**
+ * A chunk of data, a count of the bytes that the receiver has read since its last report, or `null`
+ * for end of stream.
+ */
 type Message = Uint8Array<ArrayBuffer> | number | null;
 
-/** So many bytes may be on their way. A writer waits when the receiver does not read them, as it does with a socket. */
+/** The flow control window. As with a socket, the writer waits once this many bytes are unread. */
 const WINDOW_BYTES = 256 * 1024;
-/** The receiver says how much it has read after so many bytes, and not after each message. */
+/** The receiver acknowledges data in batches of this size rather than per message. */
 const REPORT_BYTES = WINDOW_BYTES / 4;
 
 /**
- * One end of a connection between two threads of this process. Clients and servers can use it as a socket: it emits `connect`, and is a
- * stream.
- * @param port the other end has the other port of its `MessageChannel`
+ * Returns one end of a connection between two threads of this process. Clients and servers can use
+ * it like a socket, since it is a duplex stream that emits `connect`.
+ * @param port one port of a `MessageChannel`, whose other port is the other end
  */
 export function threadSocket(port: MessagePort): Socket {
   const stream = new ThreadStream(port);
@@ -25,7 +28,7 @@ class ThreadStream extends Duplex {
   readonly #port: MessagePort;
   #unreadBytes = 0;
   #unreportedBytes = 0;
-  /** Goes on with the next write. */
+  /** The callback of a write that is blocked on the window. */
   #written: (() => void) | undefined;
 
   constructor(port: MessagePort) {
@@ -42,7 +45,8 @@ class ThreadStream extends Duplex {
   }
 
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
-    // A message takes the whole memory that belongs to its bytes, and these may be a small part of it.
+    // Copy the chunk, because posting it would send its entire underlying buffer, which may be much
+    // larger.
     const bytes = new Uint8Array(chunk);
     this.#port.postMessage(bytes satisfies Message, [bytes.buffer]);
     this.#unreadBytes += bytes.length;

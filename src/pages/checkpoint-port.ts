@@ -5,29 +5,44 @@ import type { Snapshot, SnapshotData } from '../raft/types.ts';
 import { bytesOfSlice, type PageSlice } from './page-slice.ts';
 
 /*
- * The port between the store, which has the checkpoint, and the replica, which has the databases. Raft only says when a snapshot is taken or
- * restored, and passes its `SnapshotData` on.
+ * The interface between the store, which owns the checkpoint, and the replica, which owns the
+ * databases. Raft only decides when a snapshot is taken or restored, and passes the `SnapshotData`
+ * through.
  */
 
-/** The databases after one entry, as the store makes a checkpoint of them. They stay pinned until `release`. */
+/**
+ * The state of all databases after a given log entry was applied. The storage layer reads it to
+ * write a checkpoint. Its pages are pinned, meaning that they stay readable and unchanged, until
+ * `release` is called.
+ */
 export interface PinnedState {
-  /** The size as a snapshot. */
+  /** The size that this state would have as a snapshot. */
   readonly sizeBytes: number;
   readonly databaseCount: number;
-  /** The pages whose places `placed` has to get: all, or those that have changed since it was called last. Undefined: none. */
+  /**
+   * Selects which pages the storage layer must list, with their locations in the checkpoint file,
+   * when it calls `placed`: all pages, or only those that changed since the previous call.
+   * Undefined if no locations are needed.
+   */
   readonly wantsPlaces: 'all' | 'changed' | undefined;
   /**
-   * The pages that have changed since the state after the entry `earlier`. When that state is unknown, all pages in their order. The slices of a
-   * database follow each other. A database without changes has one slice without pages, and a database without a slice is gone.
+   * Yields the pages that have changed since the log entry `earlier`. If the state at that entry is
+   * unknown, yields all pages in order instead.
+   *
+   * The slices of one database are yielded consecutively. An unchanged database is represented by
+   * one empty slice, so if no slice is yielded for a database, it has been deleted.
    */
   changesSince(earlier: EntryName | undefined): AsyncIterable<PageSlice>;
-  /** A checkpoint has this state now. */
+  /**
+   * Reports that this state has been written to a checkpoint, along with the locations of its pages
+   * in that file.
+   */
   placed(places: NewPlaces): void;
-  /** A second call does nothing. */
+  /** Unpins the state. Idempotent. */
   release(): void;
 }
 
-/** A `PinnedState` on its way through Raft. */
+/** Wraps a `PinnedState` so that it can pass through Raft as snapshot data. */
 export class StateSnapshot implements SnapshotData {
   readonly state: PinnedState;
   readonly sizeBytes: number;
@@ -50,43 +65,68 @@ export class StateSnapshot implements SnapshotData {
   }
 }
 
-/** Where the pages of a newer checkpoint are. */
+/** The locations of database pages in a newly written checkpoint. `path` is the checkpoint file. */
 export interface NewPlaces {
   readonly path: string;
-  /** For each page that has moved three numbers: its own, that of its block, and the checksum of its content. */
+  /**
+   * For each database, `pages` is a flat array with three numbers for every page whose location has
+   * changed: the page number, its block number in the checkpoint file, and its checksum.
+   */
   readonly databases: readonly { readonly name: string; readonly pages: Uint32Array }[];
-  /** Blocks of the checkpoint before that this one does not need. */
+  /** The blocks of the previous checkpoint that this one no longer uses. */
   readonly replaced: Uint32Array;
-  /** Nobody reads these pages any more. Until then they stay in the file. */
+  /**
+   * Signals that the caller will no longer read pages from these locations. Until then, the
+   * checkpoint file's blocks that hold them are not reused.
+   */
   release(): void;
 }
 
-/** Where the pages of a snapshot are: a server can read them when it needs them, and not all at its start. */
+/**
+ * The locations of a snapshot's pages, which let a server read them on demand instead of all at
+ * startup.
+ */
 export interface HeldCheckpoint {
   readonly path: string;
   readonly databases: readonly CheckpointedDatabase[];
-  /** Nobody reads these pages any more. Until then they stay in the file. */
+  /**
+   * Signals that the caller will no longer read pages from this checkpoint. Until then, the blocks
+   * that hold its pages are not reused.
+   */
   release(): void;
 }
 
 export interface CheckpointedDatabase {
-  /** One character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly name: string;
   readonly pageCount: number;
-  /** For each page its block, and the checksum of its content. Block 0: the page was never written. */
+  /**
+   * A flat array with two numbers for each page: its block number in the checkpoint file, and its
+   * checksum. A block number of 0 means that the page was never written.
+   */
   readonly places: Uint32Array;
 }
 
-/** The store's end of the port. */
+/** The checkpoint operations that the store provides to the replica. */
 export interface CheckpointStore {
-  /** The checkpoint with the pages of a snapshot of this store. Undefined: there is none. */
+  /**
+   * Pins and returns the checkpoint that holds the pages of one of this store's snapshots, or
+   * undefined if there is none.
+   */
   holdCheckpoint(data: SnapshotData): HeldCheckpoint | undefined;
 }
 
-/** The replica's end of the port. */
+/** The checkpoint operations that the replica provides to the store. */
 export interface CheckpointedMachine extends StateMachine {
-  /** The store makes checkpoints only of a `StateSnapshot`. */
+  /**
+   * Captures the current state for a snapshot. The storage layer can write a checkpoint from the
+   * result only if it is a `StateSnapshot`.
+   */
   takeSnapshot(): SnapshotData;
-  /** @param checkpoint has the same pages, so the snapshot need not be read. The machine releases it */
+  /**
+   * Replaces the entire state with that of the snapshot.
+   * @param checkpoint a checkpoint with the same pages as the snapshot, which saves reading the
+   * snapshot. The state machine must release it.
+   */
   restore(snapshot: Snapshot, checkpoint?: HeldCheckpoint): Promise<void>;
 }

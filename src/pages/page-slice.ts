@@ -1,26 +1,32 @@
 import { pageBytes } from '../protocol/commands.ts';
 
-/** Pages that lie behind each other, in memory that all threads share. */
+/** A run of contiguous pages in shared memory. */
 export interface PageRun {
   readonly memory: SharedArrayBuffer;
   readonly start: number;
   readonly count: number;
 }
 
-/** Some pages of one database. */
+/** A subset of one database's pages. */
 export interface PageSlice {
-  /** One character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly name: string;
-  /** The size of the database. */
+  /** The size of the whole database, in pages. */
   readonly pageCount: number;
-  /** The earlier state has no such database, or another one with the same name. Then the slices have all its pages. */
+  /**
+   * Whether the database has been created or recreated since the earlier state that it is being
+   * compared with (see `changesSince`). If so, its slices together contain all of its pages.
+   */
   readonly isNew: boolean;
   readonly numbers: readonly number[];
-  /** The pages in the order of `numbers`: a copy that belongs to the reader, or where they are until their state is released. */
+  /**
+   * The page contents, in the order of `numbers`: either a copy owned by the reader, or references
+   * that stay valid until the state is released.
+   */
   readonly pages: Uint8Array | readonly PageRun[];
 }
 
-/** The pages of a slice in memory of their own. */
+/** Returns a slice's pages as a buffer owned by the caller. */
 export function bytesOfSlice({ numbers, pages }: PageSlice): Buffer {
   if (pages instanceof Uint8Array) return Buffer.from(pages.buffer, pages.byteOffset, pages.length);
   const bytes = Buffer.allocUnsafeSlow(numbers.length * pageBytes);

@@ -1,6 +1,9 @@
 import { WireError } from '../base/errors.ts';
 
-/** Reads a number of bytes at a time from a stream of chunks. Holds only the present chunk and those bytes in memory. */
+/**
+ * Provides exact-length reads from a stream of chunks. Only the current chunk and the requested
+ * bytes are held in memory.
+ */
 export class ByteStream {
   readonly #chunks: AsyncIterator<Uint8Array>;
   #chunk: Buffer = Buffer.alloc(0);
@@ -10,9 +13,9 @@ export class ByteStream {
   }
 
   /**
-   * The next `size` bytes. They are valid until the next call.
+   * Returns the next `size` bytes, which are valid until the next call.
    *
-   * @throws WireError when the stream ends too early
+   * @throws WireError if the stream ends prematurely
    */
   async take(size: number): Promise<Buffer> {
     const bytes = await this.takeUpTo(size);
@@ -46,7 +49,7 @@ export class ByteStream {
     await this.#chunks.return?.();
   }
 
-  /** Returns false at the end of the stream. */
+  /** Fetches the next chunk. Returns false at the end of the stream. */
   async #next(): Promise<boolean> {
     const { value, done } = await this.#chunks.next();
     if (done !== true) this.#chunk = Buffer.from(value.buffer, value.byteOffset, value.byteLength);

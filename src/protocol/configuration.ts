@@ -6,19 +6,19 @@ import { raftRoleNumber, roleOfRaft } from './roles.ts';
 import { padded } from './words.ts';
 
 /**
- * A configuration is encoded like this (docs/wire-protocol.md, "Configurations"):
+ * The encoding of a configuration (docs/wire-protocol.md, "Configurations"):
  *
- * - one byte: the version, 1
- * - eight bytes: the number of servers
- * - for each server: eight bytes id, the address, a zero byte, one byte role
- * - padding up to a whole word: zeros when we write it, ignored when we read it
+ * - the version, which is 1 (one byte)
+ * - the number of servers (eight bytes)
+ * - for each server: its id (eight bytes), NUL-terminated address and role (one byte)
+ * - padding to a word boundary, written as zeros and ignored on read
  *
- * This is the only layout of the protocol whose fields are not aligned to words.
+ * This is the only structure in the protocol whose fields are not word-aligned.
  */
 const version = 1;
 const headBytes = 9;
 const idBytes = 8;
-/** The zero byte after the address, and the role. */
+/** The address's NUL terminator plus the role byte. */
 const trailerBytes = 2;
 
 /** Encodes a configuration, which must have at least one server. */
@@ -43,7 +43,7 @@ export function encodeConfiguration({ servers }: Configuration): Buffer {
 
 /**
  * Decodes a configuration.
- * @throws WireError when the bytes are not a configuration, when it has no servers, or when an id or an address appears twice
+ * @throws WireError if the data is malformed, lists no servers, or repeats an id or address
  */
 export function decodeConfiguration(data: Uint8Array): Configuration {
   const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);

@@ -3,23 +3,23 @@ import type { Random } from '../base/random.ts';
 import { padded, type Reader, type Writer } from './words.ts';
 
 /**
- * One kind of field in a message: how to write and read a value. The few kinds that depend on the schema of the message
- * get it as `schema`.
+ * The encoder and decoder for one type of message field. A few encodings depend on the schema
+ * number in the message header, which is passed as `schema`.
  */
 export interface Kind<T> {
-  /** The name in docs/wire-protocol.md. */
+  /** The type name shown in docs/wire-protocol.md. */
   readonly name: string;
   write(to: Writer, value: T, schema: number): void;
   /**
-   * @throws WireError when the bytes are not a value of this kind
-   * @throws DqliteError when the value is not allowed; the connection stays usable
+   * @throws WireError if the bytes are malformed
+   * @throws DqliteError if the value is well-formed but not allowed; the connection remains usable
    */
   read(from: Reader, schema: number): T;
   /** Returns a random value, for tests. */
   sample(random: Random, schema: number): T;
 }
 
-/** Four bytes. These fields come in pairs, because everything in a message starts at a whole word. */
+/** A 32-bit unsigned integer. These always come in pairs, to keep the other fields word-aligned. */
 export const uint32: Kind<number> = {
   name: 'uint32',
   write(to, value) {
@@ -37,8 +37,13 @@ export const uint64: Kind<bigint> = {
   name: 'uint64',
   write(to, value) {
     const at = to.take(8);
-    // Each new command has a zero, and needs no DataView for it: the number 0.0 has eight zero bytes.
-    // Buffer's own method makes several BigInts, and throws for a value that does not fit.
+    // There are three cases:
+    // - Zero has a fast path, because every new command contains one. The double 0.0 encodes as
+    //   eight zero bytes, so no DataView is needed.
+    // - Other valid values go through a DataView, because `writeBigUInt64LE` allocates several
+    //   BigInts.
+    // - An out-of-range value is passed to `writeBigUInt64LE` only so that it throws its range
+    //   error.
     if (value === 0n) to.bytes.writeDoubleLE(0, at);
     else if (BigInt.asUintN(64, value) === value) to.view.setBigUint64(at, value, true);
     else to.bytes.writeBigUInt64LE(value, at);
@@ -66,12 +71,18 @@ export const int64: Kind<bigint> = {
   sample: (random) => BigInt.asIntN(64, uint64.sample(random, 0)),
 };
 
-/** The word at this place, if it is below 2^32. Most are, and Buffer's own methods make four BigInts for one. */
+/**
+ * Returns the word at offset `at` if it is below 2^32. This fast path covers most values, and
+ * avoids the four BigInts that Buffer's methods allocate per read.
+ */
 function smallAt(bytes: Buffer, at: number): bigint | undefined {
   return bytes.readUInt32LE(at + 4) === 0 ? BigInt(bytes.readUInt32LE(at)) : undefined;
 }
 
-/** An unsigned integer that fits into a JavaScript number. Reading a value above 2^53-1 throws a WireError. */
+/**
+ * An unsigned integer that fits into a JavaScript number. Reading a value above 2^53-1 throws a
+ * WireError.
+ */
 export const count64: Kind<number> = {
   name: 'uint64',
   write(to, value) {
@@ -89,8 +100,8 @@ export const count64: Kind<number> = {
 };
 
 /**
- * UTF-8 text that ends with a zero byte. If the value itself holds a NUL character, only the text before it is written.
- * Malformed UTF-8 is not an error: it is read as U+FFFD.
+ * A NUL-terminated UTF-8 string. A value with an embedded NUL is truncated there when written.
+ * Malformed UTF-8 is decoded as U+FFFD rather than rejected.
  */
 export const text: Kind<string> = {
   name: 'text',
@@ -100,8 +111,9 @@ export const text: Kind<string> = {
 };
 
 /**
- * Reads a text that a client has sent, like `Reader.takeText`, but finds out when the protocol has cut the text at a NUL
- * character. Clients fill the rest of the last word with zeros, so any other byte there belongs to such a text.
+ * Reads a client's string like `Reader.takeText`, but detects truncation at an embedded NUL.
+ * Clients pad the last word with zeros, so a non-zero byte in the padding means that the string
+ * continued.
  * @throws DqliteError `textWithNul`
  */
 export function takeWholeText(from: Reader): Buffer {
@@ -115,8 +127,9 @@ export function takeWholeText(from: Reader): Buffer {
 }
 
 /**
- * Like `takeWholeText`, for a text that is the last field of a message. If more words follow, they too belong to a text
- * with a NUL character.
+ * Like `takeWholeText`, reads a string and rejects it if it has an embedded NUL, but for the last
+ * field of a message. There, any words left after the terminator also show that the string
+ * continued.
  * @throws DqliteError `textWithNul`
  */
 export function takeLastText(from: Reader): Buffer {
@@ -125,18 +138,21 @@ export function takeLastText(from: Reader): Buffer {
   return text;
 }
 
-/** The position of the first zero byte, or -1. */
+/** Returns the offset of the first zero byte, or -1. */
 export function firstZero({ buffer, byteOffset, length }: Uint8Array): number {
-  // `indexOf` of a Buffer is more than ten times as fast as that of a Uint8Array.
+  // Wrap the bytes in a Buffer, whose `indexOf` is more than ten times faster than Uint8Array's.
   return Buffer.from(buffer, byteOffset, length).indexOf(0);
 }
 
-/** Text that is not decoded, such as SQL. The value has no zero byte at the end, and is a view of the message. */
+/**
+ * A string kept as raw bytes, such as SQL. The value is a view into the message and excludes the
+ * NUL terminator.
+ */
 export const textBytes: Kind<Uint8Array> = {
   name: 'text',
   write(to, value) {
-    // Write only the bytes before a zero. The reader takes the zero as the end of the text, and would read the other bytes
-    // as the next field.
+    // Truncate at an embedded NUL. The reader would treat it as the terminator and misread the
+    // remaining bytes as the next field.
     const zero = firstZero(value);
     const size = zero < 0 ? value.length : zero;
     const at = to.takePadded(size + 1);
@@ -148,9 +164,9 @@ export const textBytes: Kind<Uint8Array> = {
 };
 
 /**
- * The name of a database. Names may have any bytes, and two names are equal only if all bytes are equal. In the code a
- * name is a string with one character for each byte, so it can be the key of a Map. `nameOfText` and `textOfName`
- * convert to and from normal strings.
+ * A database name. Names are arbitrary byte strings and are compared bytewise. They are decoded as
+ * Latin-1, which is lossless and lets them serve as Map keys. `nameOfText` and `textOfName` convert
+ * from and to ordinary strings.
  */
 export const nameText: Kind<string> = {
   name: 'text',
@@ -159,17 +175,17 @@ export const nameText: Kind<string> = {
   sample: (random) => Buffer.from(sampleBytes(random, 1, 255)).toString('latin1'),
 };
 
-/** Converts a normal string to a database name, as `nameText` has it. */
+/** Converts an ordinary string to the Latin-1 form of a database name (see `nameText`). */
 export function nameOfText(value: string): string {
   return Buffer.from(value, 'utf8').toString('latin1');
 }
 
-/** Converts a database name, as `nameText` has it, to a normal string. */
+/** Converts the Latin-1 form of a database name (see `nameText`) to an ordinary string. */
 export function textOfName(name: string): string {
   return Buffer.from(name, 'latin1').toString('utf8');
 }
 
-/** Any bytes, with their length before them. A value that was read is a view of the message. */
+/** A length-prefixed byte string. A decoded value is a view into the message. */
 export const blob: Kind<Uint8Array> = {
   name: 'blob',
   write(to, value) {
@@ -189,7 +205,7 @@ export const blob: Kind<Uint8Array> = {
   sample: (random) => sampleBytes(random, 0, 255),
 };
 
-/** A text with its length before it, so that it may hold any characters. */
+/** A length-prefixed string, which may therefore contain NUL characters. */
 export const countedText: Kind<string> = {
   name: 'blob',
   write: (to, value) => blob.write(to, Buffer.from(value), 0),
@@ -197,7 +213,7 @@ export const countedText: Kind<string> = {
   sample: (random) => `${text.sample(random, 0)}\0${text.sample(random, 0)}`,
 };
 
-/** A floating-point number with 64 bits (IEEE 754). */
+/** An IEEE 754 double. */
 export const float64: Kind<number> = {
   name: 'float',
   write(to, value) {
@@ -210,7 +226,7 @@ export const float64: Kind<number> = {
   sample: (random) => random.int(-1_000_000, 1_000_000) / 64,
 };
 
-/** The last field of a message, which older clients and servers do not send. */
+/** Wraps a trailing field that older clients and servers omit. */
 export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
   return {
     name: `[${kind.name}]`,
@@ -222,7 +238,7 @@ export function optional<T>(kind: Kind<T>): Kind<T | undefined> {
   };
 }
 
-/** A list: the number of values, then the values. */
+/** Returns the encoding for a list: a count followed by the elements. */
 export function listOf<T>(kind: Kind<T>): Kind<readonly T[]> {
   return {
     name: `uint64 n; n × ${kind.name}`,
@@ -233,7 +249,7 @@ export function listOf<T>(kind: Kind<T>): Kind<readonly T[]> {
     read(from, schema) {
       const count = count64.read(from, 0);
       const values: T[] = [];
-      // Do not allocate memory for `count` values at once: the number may be wrong, and far too high.
+      // Do not preallocate: `count` is untrusted and may be huge.
       for (let i = 0; i < count; i++) values.push(kind.read(from, schema));
       return values;
     },
@@ -242,7 +258,7 @@ export function listOf<T>(kind: Kind<T>): Kind<readonly T[]> {
   };
 }
 
-/** An object whose fields are written one after the other. */
+/** Returns the encoding for an object whose fields are written consecutively. */
 export function structOf<T extends object>(
   fields: { readonly [F in keyof T]: Kind<T[F]> },
 ): Kind<T> {
@@ -262,7 +278,9 @@ export function structOf<T extends object>(
   };
 }
 
-/** Up to this length a loop is faster than the calls that leave JavaScript. */
+/**
+ * For strings up to this length, encoding them in a JavaScript loop is faster than a native call.
+ */
 const shortTextLength = 32;
 
 function writeText(to: Writer, value: string, encoding: 'utf8' | 'latin1'): void {
@@ -271,14 +289,18 @@ function writeText(to: Writer, value: string, encoding: 'utf8' | 'latin1'): void
   const written = zero < 0 ? value : value.slice(0, zero);
   const size = encoding === 'latin1' ? written.length : Buffer.byteLength(written);
   const at = to.takePadded(size + 1);
-  // Names are short, and `write` leaves JavaScript.
+  // Latin-1 is used for database names, which are short, so a loop is faster than the native
+  // `write`.
   if (encoding === 'latin1')
     for (let i = 0; i < size; i++) to.bytes[at + i] = written.charCodeAt(i);
   else to.bytes.write(written, at);
   to.bytes[at + size] = 0;
 }
 
-/** Returns false, and writes nothing, when the text has a NUL or a character that is no ASCII. */
+/**
+ * Fast path for ASCII. Returns false, having written nothing, if the string contains a NUL or a
+ * non-ASCII character.
+ */
 function writeAscii(to: Writer, value: string): boolean {
   const before = to.length;
   const at = to.takePadded(value.length + 1);

@@ -1,12 +1,12 @@
 import type { Index, ServerId, Term } from '../base/ids.ts';
 
 /**
- * The role of a member. Voters elect the leader, and a majority of them commits entries. Standbys have a copy of the
- * log, but do not count in majorities. Spares get no entries.
+ * The role of a member. Voters elect the leader and form the quorum that commits entries. Standbys
+ * replicate the log but do not count toward the quorum. Spares receive no entries.
  */
 export type Role = 'voter' | 'standby' | 'spare';
 
-/** One member of the cluster. Two addresses are the same only if the strings are equal. */
+/** A cluster member. Addresses are compared as plain strings. */
 export interface Server {
   readonly id: ServerId;
   readonly address: string;
@@ -18,18 +18,22 @@ export interface Configuration {
   readonly servers: readonly Server[];
 }
 
-/** One entry of the log. */
+/** A Raft log entry. */
 export interface Entry {
   readonly index: Index;
   readonly term: Term;
   /**
-   * `command` changes a database. `change` holds a new configuration. `barrier` changes nothing: a new leader writes
-   * it, because it may commit entries of older terms only together with an entry of its own term.
+   * A `command` modifies a database, and a `change` carries a new configuration. A `barrier` is a
+   * no-op that a new leader appends, because it can commit entries from earlier terms only by
+   * committing one from its own.
    */
   readonly type: 'command' | 'barrier' | 'change';
-  /** One or more words of 8 bytes. */
+  /** The entry's payload, which consists of one or more 8-byte words. */
   readonly data: Buffer;
 }
 
-/** Names an entry. When two logs have an entry of this name, they are the same up to it (Raft paper, figure 3: Log Matching). */
+/**
+ * Identifies an entry. If two logs contain an entry with the same index and term, they are
+ * identical up to that entry (Raft paper, figure 3: Log Matching).
+ */
 export type EntryName = Pick<Entry, 'index' | 'term'>;

@@ -1,10 +1,14 @@
 import type { XXHashAPI } from 'xxhash-wasm';
 import { pageBytes } from './commands.ts';
 
-/** The header of a database: https://www.sqlite.org/fileformat2.html#the_database_header */
+/** The size of the database header: https://www.sqlite.org/fileformat2.html#the_database_header */
 const headerBytes = 100;
 
-/** The ranges of the header that a server or a dump writes anew: journal mode, change counter and size, schema cookie, version. */
+/**
+ * The byte ranges of the database header that a server or a dump may rewrite. In order, they hold
+ * the journal mode, the change counter and database size, the schema cookie, and the SQLite
+ * version.
+ */
 const rewritten = [
   [18, 20],
   [24, 32],
@@ -13,8 +17,9 @@ const rewritten = [
 ] as const;
 
 /**
- * The digest of the pages of a database, which both ends of a LOAD or a CHECKED_DUMP compute: XXH64 of the first 100 bytes, whose seed is XXH64
- * of all other bytes with the seed 0.
+ * The digest of a database's pages, which the client and the server both compute to verify a LOAD
+ * or CHECKED_DUMP transfer. Everything after the 100-byte database header is hashed first, using
+ * XXH64 with seed 0. The digest is the XXH64 of the header, with that first hash as the seed.
  */
 export class PagesDigest {
   readonly #hashing: XXHashAPI;
@@ -27,7 +32,7 @@ export class PagesDigest {
     this.#rest = hashing.create64();
   }
 
-  /** Takes the next bytes, in pieces of any size. */
+  /** Feeds the next chunk, which may have any size, into the digest. */
   add(bytes: Uint8Array): void {
     const inHeader = Math.max(0, headerBytes - this.#sizeBytes);
     if (inHeader > 0) this.#header.set(bytes.subarray(0, inHeader), this.#sizeBytes);
@@ -44,7 +49,10 @@ export class PagesDigest {
     return this.#hashing.h64Raw(this.#header, this.#rest.digest());
   }
 
-  /** A digest that is the same for a file and for the database into which the file was loaded. */
+  /**
+   * A digest that ignores the header fields that a server may rewrite (see `rewritten`), so that an
+   * SQLite file has the same digest as the database that it was loaded into.
+   */
   get content(): bigint {
     const header = this.#header.slice();
     for (const [from, to] of rewritten) header.fill(0, from, to);

@@ -9,13 +9,13 @@ import {
 } from './peer-codec.ts';
 import type { WirePeerMessage } from './peer-messages.ts';
 
-/** A message of a peer, or a chunk of a snapshot. */
+/** A peer message or a snapshot chunk. */
 export type PeerItem = WirePeerMessage | SnapshotChunk;
 
-/** A chunk of the snapshot whose `installSnapshot` header came before. */
+/** A chunk of the snapshot announced by the preceding `installSnapshot` header. */
 export interface SnapshotChunk {
   readonly kind: 'snapshotChunk';
-  /** Empty only if the whole snapshot is empty. */
+  /** The bytes of this chunk. They are empty only if the whole snapshot is empty. */
   readonly bytes: Buffer;
   /** True for the last chunk of a snapshot. */
   readonly last: boolean;
@@ -24,29 +24,32 @@ export interface SnapshotChunk {
 const noBytes = Buffer.alloc(0);
 
 /**
- * Splits the bytes of a peer into messages. A message is returned when all its entries have arrived. The bytes of a
- * snapshot are returned as they arrive, because a snapshot may be too large for the memory.
+ * Splits a peer's byte stream into messages. A message is returned once all its entries have
+ * arrived. Snapshots are streamed in chunks, because they may not fit in memory.
  */
 export class PeerFramer {
   readonly #queue = new ByteQueue();
-  /** A header that has arrived, while its entries have not. */
+  /** A decoded header whose payload has not fully arrived. */
   #waiting: DecodedPeerHeader | undefined;
-  /** How many bytes of the current snapshot have not arrived; undefined when no snapshot is being received. */
+  /** The number of snapshot bytes still expected, or undefined if no snapshot is being received. */
   #snapshotBytes: number | undefined;
 
-  /** How many bytes have arrived and are not returned yet. */
+  /** The number of bytes received but not yet consumed. */
   get bufferedBytes(): number {
     return this.#queue.length;
   }
 
-  /** Adds bytes that have arrived. The caller must not change them afterwards, because entries are not copied. */
+  /**
+   * Appends received bytes. The caller must not modify them afterwards, because entries are not
+   * copied.
+   */
   push(chunk: Buffer): void {
     this.#queue.push(chunk);
   }
 
   /**
-   * Returns the next message or the next chunk of a snapshot; undefined when more bytes are needed.
-   * @throws WireError when the bytes are not a message; the connection has to be closed
+   * Returns the next message or snapshot chunk, or undefined if more data is needed.
+   * @throws WireError if the data is malformed, in which case the connection must be closed
    */
   next(): PeerItem | undefined {
     if (this.#snapshotBytes !== undefined) return this.#nextChunk(this.#snapshotBytes);
@@ -62,7 +65,7 @@ export class PeerFramer {
   #nextHeader(): DecodedPeerHeader | undefined {
     const preamble = this.#queue.peek(peerPreambleBytes);
     if (preamble === undefined) return undefined;
-    // Servers since 1.12 use only 16 bits for the type.
+    // Since version 1.12, C servers use only 16 bits for the type.
     const type = preamble.readUInt16LE(0);
     const sizeBytes = preamble.readUInt32LE(8) + preamble.readUInt32LE(12) * 2 ** 32;
     if (sizeBytes === 0 || sizeBytes > maxPeerHeaderBytes) {

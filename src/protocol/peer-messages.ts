@@ -2,7 +2,7 @@ import type { Index, ServerId, Term } from '../base/ids.ts';
 import type { Entry } from './log.ts';
 import type { InstallSnapshotHeader, SnapshotMessage } from './snapshot-messages.ts';
 
-/** A message between servers. They are the messages of the Raft paper, with a few more fields. */
+/** A message between servers. These are the RPCs of the Raft paper, with a few extensions. */
 export type WirePeerMessage =
   | RequestVote
   | RequestVoteResult
@@ -14,17 +14,23 @@ export type WirePeerMessage =
 
 export interface RequestVote {
   readonly kind: 'requestVote';
-  /** The term of the candidate. In a pre-vote: the term that the server would start as a candidate. */
+  /** The candidate's term or, in a pre-vote, the term in which it would campaign. */
   readonly term: Term;
   readonly candidate: ServerId;
   /** Index and term of the last entry in the candidate's log. */
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** The leader has asked for this election, to transfer its leadership. Voters may then vote although they have a leader. */
+  /**
+   * Set if the leader requested this election to transfer leadership. Voters may then grant their
+   * vote even though they have a leader.
+   */
   readonly disruptLeader: boolean;
-  /** The server only asks whether it would get the vote. It does this before it starts a new term. */
+  /** Set if the sender is only checking that it could win before it increments its term. */
   readonly preVote: boolean;
-  /** The number of a question whether the receiver leads (src/raft/inquiry.ts). 0: the sender does not ask. C servers ignore it. */
+  /**
+   * If non-zero, the sender is also asking whether the receiver is the leader, and this number
+   * identifies the inquiry (src/raft/inquiry.ts). C servers ignore it.
+   */
   readonly inquiry: number;
 }
 
@@ -33,57 +39,73 @@ export interface RequestVoteResult {
   readonly term: Term;
   readonly granted: boolean;
   readonly preVote: boolean;
-  /** The `inquiry` of the request, if the server that answers does not lead. 0: it leads, or it is a C server. */
+  /**
+   * If the request asked whether the receiver is the leader, this echoes the request's `inquiry`
+   * number to confirm that it is not. The value is 0 if the responder is the leader, or is a C
+   * server, which ignores the question.
+   */
   readonly denial: number;
 }
 
 export interface AppendEntries {
   readonly kind: 'appendEntries';
   readonly term: Term;
-  /** Index and term of the entry before `entries`. */
+  /** Index and term of the entry that precedes `entries`. */
   readonly prevIndex: Index;
   readonly prevTerm: Term;
   /** All entries up to this index are committed. */
   readonly leaderCommit: Index;
   readonly entries: readonly Entry[];
   /**
-   * The leader numbers its rounds of messages. The follower repeats the number in its answer. So the leader knows at
-   * what time the follower still accepted it as leader, which it needs for its lease and for ReadIndex. C servers send
-   * no round; it is 0 then (docs/design/consensus.md).
+   * A sequence number that the leader puts in its messages and the follower echoes in its response.
+   * From the echo, the leader learns how recently the follower recognized its leadership. Leases
+   * and ReadIndex depend on this. Always 0 from C servers (docs/design/consensus.md).
    */
   readonly round: number;
   /**
-   * The lease of the leader is no longer than `promiseMs` (src/raft/options.ts). Older servers never say this: their leases are as
-   * long as an election timeout.
+   * Whether the leader's lease lasts at most `promiseMs` (src/raft/options.ts), the minimum time
+   * for which a follower refuses to vote for other candidates after hearing from the leader. Older
+   * servers never set this, because their leases last a full election timeout.
    */
   readonly hasShortLease: boolean;
   /**
-   * Above 0, the leader's lease is the even shorter one of `QuickTiming`, and it proposes an election
-   * timeout that suits the round trips to this follower: 1 is the shortest, `maxTimeoutStep` the longest.
+   * If non-zero, the leader uses the fast-failover timeouts of `QuickTiming`, including their
+   * shorter lease. The value then suggests an election timeout suited to this follower's round-trip
+   * time, on a scale from 1 (shortest) to `maxTimeoutStep` (longest).
    */
   readonly timeoutStep: number;
 }
 
-/** `AppendEntries.timeoutStep` has three bits. */
+/** `AppendEntries.timeoutStep` is three bits wide. */
 export const maxTimeoutStep = 7;
 
-/** The answer to AppendEntries and InstallSnapshot. */
+/** The response to AppendEntries and InstallSnapshot. */
 export interface AppendEntriesResult {
   readonly kind: 'appendEntriesResult';
   readonly term: Term;
-  /** 0 if the follower accepted the message. Else the index that it refused: `prevIndex`, or that of the snapshot. */
+  /**
+   * 0 on success. Otherwise the index that the follower rejected: the `prevIndex` of an
+   * AppendEntries, or the last index of a snapshot.
+   */
   readonly rejected: Index;
-  /** The last entry that the follower has. */
+  /** The index of the last entry in the follower's log. */
   readonly lastIndex: Index;
-  /** The `round` of the message that this answers; 0 from C servers. */
+  /** Echoes the request's `round`. Always 0 from C servers. */
   readonly round: number;
-  /** The disk of the follower is full, so it accepts no committed commands. C servers never say this. */
+  /**
+   * Whether the follower's disk is full. Such a follower accepts only the entries that the cluster
+   * cannot do without, and so skips commands that have already been committed without it. C servers
+   * never set this.
+   */
   readonly lacksSpace: boolean;
-  /** Reads on the follower wait for new entries, so it wants each one at once. C servers never say this. */
+  /**
+   * Whether reads on the follower are waiting for new entries, which should then be sent without
+   * delay. C servers never set this.
+   */
   readonly hasReaders: boolean;
 }
 
-/** The leader asks a follower to start an election at once, to transfer its leadership. */
+/** Transfers leadership by asking a follower to start an election immediately. */
 export interface TimeoutNow {
   readonly kind: 'timeoutNow';
   readonly term: Term;

@@ -2,83 +2,116 @@ import { WireError } from '../base/errors.ts';
 import type { ServerId } from '../base/ids.ts';
 import type { Role, Server } from './log.ts';
 
-/** A server, as other servers reach it. */
+/** The id of a server and the address at which its peers reach it. */
 export interface ServerName {
   readonly id: ServerId;
   readonly address: string;
 }
 
-/** The beginning of a cluster: its name, and the members that found it together. No other cluster has the same name. */
+/** How a cluster was bootstrapped: its unique name and its initial members. */
 export interface Founding {
   readonly cluster: string;
   readonly founders: readonly Server[];
-  /** The archive that this cluster continues after `dqlited recover`. Absent: it has its own. */
+  /**
+   * If this cluster was created by `dqlited recover`, the name of the earlier cluster's backup
+   * archive, to which this cluster keeps appending. Absent if the cluster has its own archive.
+   */
   readonly archive?: string;
 }
 
 /**
- * How many formats of log entries this version knows beyond those of C servers. A leader uses format n when all members know it.
+ * The number of log entry formats that this version supports beyond those of C servers. A leader
+ * uses format n only if all members support it.
  *
- * 1: transactions in parts
+ * Format 1 splits transactions into parts.
  */
 export const knownFormats = 1;
 
-/** The newest format of archives that this version can continue. A cluster begins it when all members can. */
+/**
+ * The newest archive format that this version can append to. A cluster switches to it once all
+ * members support it.
+ */
 export const knownArchiveFormat = 2;
 
 /**
- * What a server tells other servers about itself. It travels as JSON, so that a later version can add fields: a server
- * ignores fields that it does not know.
+ * A server's description of itself, sent to other servers. It is encoded as JSON and unknown fields
+ * are ignored, so later versions can add fields.
  *
- * `empty`: the server has no data, and waits until it is in a cluster. `founding`: it is about to be a
- * member. `member`: it has a log, or it has been told to join a cluster.
+ * `state` is one of:
+ * - `empty`: the server has no data and is waiting to become part of a cluster.
+ * - `founding`: the server is about to become a member.
+ * - `member`: the server has a log, or has been instructed to join a cluster.
  */
 export interface Report {
   readonly version: string;
   readonly id: ServerId;
   readonly address: string;
   readonly state: 'empty' | 'founding' | 'member';
-  /** The name of its cluster. Undefined while it has none, and for clusters that C servers or older versions have founded. */
+  /**
+   * The cluster name. Undefined if the server has no cluster yet, or if the cluster was
+   * bootstrapped by C servers or an older version.
+   */
   readonly cluster?: string | undefined;
-  /** How its cluster began, if this server knows. */
+  /** How the cluster was bootstrapped, if known. */
   readonly founding?: Founding | undefined;
-  /** The leader that it knows. */
+  /** The current leader, if known. */
   readonly leader?: ServerName | undefined;
   /** The value of --cluster, sorted. */
   readonly list?: readonly string[] | undefined;
-  /** Whether it was started with --new-cluster. */
+  /** Whether the server was started with --new-cluster. */
   readonly newCluster?: boolean | undefined;
-  /** Whether it was started with --witness. */
+  /** Whether the server was started with --witness. */
   readonly isWitness?: boolean | undefined;
-  /** More about a member, for `dqlited status`. */
+  /** Details about a member, for `dqlited status`. */
   readonly member?: MemberReport | undefined;
-  /** See `knownFormats`. Undefined: an older version. */
+  /**
+   * The number of additional log entry formats that the server supports (see `knownFormats`). Older
+   * versions omit this.
+   */
   readonly formats?: number | undefined;
-  /** See `knownArchiveFormat`. Undefined: a version that knows only format 1. */
+  /**
+   * The newest archive format that the server can append to (see `knownArchiveFormat`). Versions
+   * that support only format 1 omit this.
+   */
   readonly archiveFormat?: number | undefined;
-  /** Why it does not take part in the founding that the question proposed. */
+  /**
+   * If the request proposed bootstrapping a new cluster, the server's reason for rejecting that
+   * proposal.
+   */
   readonly refuses?: string | undefined;
 }
 
-/** What a member tells about its place in the cluster. */
+/** A member's view of its own status in the cluster. */
 export interface MemberReport {
-  /** The state of Raft: `leader`, `follower` and so on. */
+  /** The Raft state, such as `leader` or `follower`. */
   readonly state: string;
-  /** The addresses of the servers to which it could not connect the last time. */
+  /** The addresses of the peers to which the last connection attempt failed. */
   readonly unreachable: readonly string[];
-  /** How many committed entries of its leader it has not got yet. Undefined: it follows nobody, or an older version. */
+  /**
+   * The number of committed entries by which the member trails its leader. Undefined if it is not
+   * following a leader or runs an older version.
+   */
   readonly lag?: number | undefined;
-  /** The newest fingerprint of its databases. Undefined: it has none yet, or an older version. */
+  /**
+   * The latest checksum of the member's databases, which is compared between members to detect
+   * divergence. Undefined if the member has not computed one yet or runs an older version.
+   */
   readonly fingerprint?: Fingerprint | undefined;
-  /** Its data directory has files that differed from those of the cluster. */
+  /**
+   * Whether the data directory holds a log and snapshots that were moved to an `aside-TIME`
+   * directory because they diverged from the rest of the cluster.
+   */
   readonly hasSetAside?: boolean | undefined;
-  /** What is wrong with it. Undefined: a release before 0.3.0. */
+  /** The member's current health problems. Releases before 0.3.0 omit this. */
   readonly conditions?: readonly ReportedCondition[] | undefined;
-  /** The settings that should be the same on all members, by their flags. */
+  /** The settings that should match on all members, keyed by flag. */
   readonly settings?: { readonly [flag: string]: string } | undefined;
 }
 
-/** See src/operations/observe/condition-table.ts. */
+/**
+ * A health problem that a server reports, with its cause and the next step for the operator. The
+ * possible problems are listed in src/operations/observe/condition-table.ts.
+ */
 export interface ReportedCondition {
   readonly name: string;
   readonly severity: 'critical' | 'warning';
@@ -86,10 +119,13 @@ export interface ReportedCondition {
   readonly next: string;
 }
 
-/** Fingerprints are taken after an entry whose index is a multiple of this. So all servers take them after the same one. */
+/**
+ * Database checksums (`Fingerprint`) are computed only at log indexes that are multiples of this,
+ * so that they can be compared between servers.
+ */
 export const fingerprintStep = 256;
 
-/** What the databases of a server were after an entry of the log. All servers must have the same. */
+/** A checksum of a server's databases as of a log index. It must be identical on all servers. */
 export interface Fingerprint {
   readonly index: number;
   readonly sum: string;
@@ -97,12 +133,18 @@ export interface Fingerprint {
 
 const roles: readonly Role[] = ['voter', 'standby', 'spare'];
 
-/** Writes a report, or a founding, as JSON. Ids are written as text, because JSON has no 64-bit integers. */
+/**
+ * Serializes a `Report` or `Founding` as JSON. Ids become strings, because JSON has no 64-bit
+ * integers.
+ */
 export function toWireJson(value: Report | Founding): string {
   return JSON.stringify(value, (_, field) => (typeof field === 'bigint' ? String(field) : field));
 }
 
-/** Reads what `toWireJson` has written. @throws WireError */
+/**
+ * Parses a report serialized by `toWireJson`.
+ * @throws WireError
+ */
 export function readReport(text: string): Report {
   const found = parseObject(text);
   const { state } = found;
@@ -159,14 +201,17 @@ function fingerprintOf(value: unknown): Fingerprint {
   return { index, sum: textOf(sum) };
 }
 
-/** Reads what `toWireJson` has written. @throws WireError */
+/**
+ * Parses a `Founding` serialized by `toWireJson`.
+ * @throws WireError
+ */
 export function readFounding(text: string): Founding {
   return foundingOf(parseObject(text));
 }
 
 function foundingOf(value: unknown): Founding {
   const { archive, cluster, founders } = objectOf(value);
-  // It becomes the name of a folder.
+  // Accept only word characters, because the archive name is used as a directory name.
   if (archive !== undefined && !/^\w+$/.test(textOf(archive))) throw malformed('archive');
   return {
     cluster: textOf(cluster),
@@ -175,7 +220,10 @@ function foundingOf(value: unknown): Founding {
   };
 }
 
-/** The folder in which a cluster keeps its archive. Clusters founded by C servers have no name. */
+/**
+ * Returns the name of a cluster's archive directory. Clusters bootstrapped by C servers are
+ * unnamed.
+ */
 export function archiveNameOf(founding: Founding | undefined): string {
   return founding?.archive ?? founding?.cluster ?? 'unnamed';
 }

@@ -3,8 +3,8 @@ import type { Kind } from './kinds.ts';
 import type { Role } from './log.ts';
 
 /**
- * The numbers of the roles. Messages of clients use other numbers than messages between servers and files. Only this
- * file uses the numbers; all other code uses the names.
+ * The numeric role codes. The client protocol uses different codes from the Raft protocol and the
+ * on-disk formats. All code outside this file refers to roles by name.
  */
 const roleNumbers: { readonly [role in Role]: { readonly client: number; readonly raft: number } } =
   {
@@ -15,27 +15,29 @@ const roleNumbers: { readonly [role in Role]: { readonly client: number; readonl
 
 const roles = Object.keys(roleNumbers) as Role[];
 
-/** The role that has this number in messages of clients; undefined when there is none. */
+/** Returns the role for a client protocol code, or undefined if the code is unknown. */
 export function roleOfClient(value: bigint): Role | undefined {
   return roles.find((role) => BigInt(roleNumbers[role].client) === value);
 }
 
-/** The number of a role in messages of clients. */
+/** Returns a role's code in the client protocol. */
 export function clientRoleNumber(role: Role): number {
   return roleNumbers[role].client;
 }
 
-/** The role that has this number in messages between servers and in files; undefined when there is none. */
+/**
+ * Returns the role for a code in a peer message or on disk, or undefined if the code is unknown.
+ */
 export function roleOfRaft(value: number): Role | undefined {
   return roles.find((role) => roleNumbers[role].raft === value);
 }
 
-/** The number of a role in messages between servers and in files. */
+/** Returns a role's code in peer messages and on disk. */
 export function raftRoleNumber(role: Role): number {
   return roleNumbers[role].raft;
 }
 
-/** A role as a field of an answer to a client. */
+/** The encoding of a role in a response to a client. */
 export const clientRole: Kind<Role> = {
   name: 'uint64',
   write(to, value) {
@@ -51,7 +53,7 @@ export const clientRole: Kind<Role> = {
   sample: (random) => roles[random.int(0, roles.length - 1)] ?? 'voter',
 };
 
-/** The numbers as a Markdown table, for docs/wire-protocol.md. */
+/** Renders the role codes as a Markdown table for docs/wire-protocol.md. */
 export function describeRoles(): string {
   const lines = roles.map((role) => {
     const { client, raft } = roleNumbers[role];

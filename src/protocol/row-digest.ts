@@ -1,15 +1,16 @@
-/** What a client has got of the rows of one statement. */
+/** A summary of the rows that a client has received from one statement. */
 export interface SeenRows {
   readonly rowCount: number;
-  /** The client has got the last row. */
+  /** Whether the client has received the last row. */
   readonly isWhole: boolean;
-  /** 53 bits that depend on every byte of the messages. */
+  /** A 53-bit hash of the ROWS messages that carried those rows. */
   readonly digest: number;
 }
 
 /**
- * Sums up the messages with the rows of one statement, to tell whether the statement gives the same rows when it runs again. It
- * finds accidents, and is no defence against somebody who makes up collisions in their own transaction.
+ * Hashes the ROWS messages of one statement, to check that it returns the same rows when it is
+ * executed again. The hash is not cryptographic: it detects accidental differences, not collisions
+ * that a client crafts in its own transaction.
  */
 export class RowDigest {
   #rowCount = 0;
@@ -29,11 +30,12 @@ export class RowDigest {
     this.#high = 0;
   }
 
-  /** Adds the message from `start` to `end`, which consists of words of 8 bytes. */
+  /** Hashes the message between `start` and `end`, which must be a whole number of 8-byte words. */
   add(view: DataView, start: number, end: number, rowCount: number, isLast: boolean): void {
     let low = this.#low;
     let high = this.#high;
-    // Each round can be undone, so a difference in one word is never lost.
+    // Each iteration of this loop is invertible, so two inputs that differ in a single word always
+    // produce different states.
     for (let at = start; at < end; at += 8) {
       low = Math.imul(low ^ view.getInt32(at, true), 0x9e37_79b1);
       high = Math.imul(high ^ view.getInt32(at + 4, true), 0x85eb_ca77);

@@ -6,74 +6,85 @@ import { endMessage, extensionSchema, startMessage } from './table.ts';
 import { valueCode } from './values.ts';
 import { Writer, wordBytes } from './words.ts';
 
-/** Describes the columns of a result. The first column has the number 0. */
+/** Describes the columns of a result. Column indexes start at 0. */
 export interface ColumnSource {
   readonly columnCount: number;
   columnName(column: number): Uint8Array;
-  /** The type in the CREATE TABLE statement; undefined for expressions. */
+  /** Returns the type declared in CREATE TABLE, or undefined for an expression. */
   columnDeclaredType(column: number): string | undefined;
 }
 
-/** The result of `packRows`. */
 export interface PackedRows {
-  /** How many rows were written. */
+  /** The number of rows written. */
   readonly rowCount: number;
   /**
-   * - 'limit': the limit was reached.
+   * Why `packRows` stopped:
+   * - 'limit': the size limit was reached.
    * - 'done': there are no more rows.
-   * - 'row': `packRows` cannot write the current row of the statement. The caller has to read and write its values.
+   * - 'row': `packRows` cannot encode the current row, so the caller must encode it value by value.
    */
   readonly end: 'limit' | 'row' | 'done';
 }
 
-/** A compiled statement that returns rows. The methods for values read the current row. The first column has the number 0. */
+/**
+ * A prepared statement that returns rows. The `column` methods read from the current row. Column
+ * indexes start at 0.
+ */
 export interface RowSource {
-  /** The columns of the result. While they do not change, this is always the same object. */
+  /** The result columns. The same object is returned for as long as they do not change. */
   readonly shape: RowShape;
   /**
-   * Writes many rows with one call. It begins with the current row if `onRow` is true, else with the next row. It stops
-   * after the row with which the rows reach `limitBytes`.
+   * Encodes many rows in one call, starting with the current row if `onRow` is true and with the
+   * next row otherwise. Stops once the encoded rows reach `limitBytes`.
    */
   packRows(shape: RowShape, onRow: boolean, limitBytes: number, to: Writer): PackedRows;
-  /** The storage class of a value: a number of `storageClass`. */
+  /** Returns the storage class of a value (see `storageClass`). */
   columnType(column: number): number;
-  /** An integer; 0 for NULL. */
+  /** Returns a value as an integer, or 0 for NULL. */
   columnInteger(column: number): bigint;
   columnFloat(column: number): number;
-  /** The bytes of a text or a blob; empty for NULL. Valid until the next call. */
+  /**
+   * Returns the bytes of a TEXT or BLOB value, or an empty array for NULL. The result is valid
+   * until the next call.
+   */
   columnBytes(column: number): Uint8Array;
 }
 
-/** When a message with rows has reached this size, the next row goes into another message. */
+/** Once a ROWS message reaches this size, the next row starts a new message. */
 export const rowBatchBytes = 4096;
 
-/** The storage classes of SQLite, with the numbers of `sqlite3_column_type`. */
+/** SQLite's storage classes, numbered as by `sqlite3_column_type`. */
 export const storageClass = { integer: 1, float: 2, text: 3, blob: 4, null: 5 } as const;
 
 /**
- * How rows are written. `declared`: the declared types of columns change the types of values, as in C dqlite. `plain`: they do
- * not. `described`: they do not, and the message names them.
+ * How rows are encoded:
+ * - `declared`: a column's declared type affects the wire type of its values, as in C dqlite.
+ * - `plain`: the wire type depends only on the storage class.
+ * - `described`: like `plain`, but the message also lists the declared types.
  */
 export type RowFormat = 'declared' | 'plain' | 'described';
 
-/** The declared type of a column, as far as it changes the types of values in rows. */
+/** The classes of declared column types that affect the wire type of a value. */
 type Declared = 'plain' | 'date' | 'boolean';
 
-/** The columns of a result, prepared for writing. */
+/** The columns of a result, with everything precomputed that is needed to encode its rows. */
 export class RowShape {
   readonly columnCount: number;
-  /** The number of columns and their names, encoded. Every message with rows begins with this. */
+  /** The encoded column count and names, with which every ROWS message starts. */
   readonly preamble: Buffer;
-  /** The types of values (see `valueCode`). The type for a value of storage class c in column n is at 8n + c. */
+  /**
+   * A lookup table of wire type codes (see `valueCode`). The code for a value in column n with
+   * SQLite storage class c is at index 8n + c.
+   */
   readonly codes: Uint8Array;
-  /** The schema of the messages. */
+  /** The schema number for the message header. */
   readonly schema: number;
-  /** The type of a text with a NUL character. */
+  /** The wire type for a string with an embedded NUL. */
   readonly textWithNul: number;
   readonly #columns: readonly Column[];
   readonly #others: Partial<Record<RowFormat, RowShape>>;
 
-  /** Reads the columns of a statement. */
+  /** Builds the shape from a statement's columns. */
   static of(source: ColumnSource): RowShape {
     const columns = Array.from({ length: source.columnCount }, (_, column) => ({
       name: source.columnName(column),
@@ -108,7 +119,7 @@ export class RowShape {
     this.preamble = preamble.takeBytes();
   }
 
-  /** The same columns for another format. */
+  /** Returns the shape of the same columns in another format. */
   in(format: RowFormat): RowShape {
     const known = this.#others[format];
     if (known !== undefined) return known;
@@ -121,13 +132,14 @@ export class RowShape {
 
 interface Column {
   readonly name: Uint8Array;
-  /** Undefined for expressions. */
+  /** The declared type, or undefined for an expression. */
   readonly type: string | undefined;
 }
 
 /**
- * Writes the ROWS messages of one query. For each message call `begin`, `rows` and `end`, until `rows` has returned
- * 'done'. Only the last message may have no rows, because clients stop reading at a message without rows.
+ * Writes the ROWS messages of one query. Call `begin`, `rows` and `end` for each message until
+ * `rows` returns 'done'. Only the last message may be empty, because clients stop reading at a
+ * message without rows.
  */
 export class RowWriter {
   readonly #to: Writer;
@@ -137,8 +149,8 @@ export class RowWriter {
   #rowCount = 0;
 
   /**
-   * The columns are read here. All messages use these columns, even if the schema of the database changes later.
-   * @param format Clients choose it with a flag of OPEN.
+   * Captures the columns, which all messages use even if the database schema changes later.
+   * @param format selected by the client with an OPEN flag
    */
   constructor(to: Writer, source: RowSource, format: RowFormat = 'declared') {
     this.#to = to;
@@ -146,12 +158,12 @@ export class RowWriter {
     this.#shape = source.shape.in(format);
   }
 
-  /** How many rows the current message has. */
+  /** The number of rows in the current message. */
   get rowCount(): number {
     return this.#rowCount;
   }
 
-  /** Whether the next row has to go into another message. */
+  /** Returns true if the next row must go into a new message. */
   #full(): boolean {
     return this.#rowCount > 0 && this.#to.length - this.#openStart() >= rowBatchBytes;
   }
@@ -168,8 +180,9 @@ export class RowWriter {
   }
 
   /**
-   * Writes rows into the current message. It begins with the current row of the statement if `onRow` is true, else with
-   * the next row. Returns 'part' when the message is full, and 'done' when there are no more rows.
+   * Writes rows into the current message, starting with the statement's current row if `onRow` is
+   * true and with the next row otherwise. Returns 'part' when the message is full, or 'done' when
+   * there are no more rows.
    */
   rows(onRow: boolean): 'part' | 'done' {
     let first = onRow;
@@ -184,7 +197,7 @@ export class RowWriter {
     }
   }
 
-  /** Writes the current row of the statement, one value after the other. */
+  /** Writes the statement's current row value by value. */
   #row(): void {
     const to = this.#to;
     const { columnCount } = this.#shape;
@@ -198,7 +211,10 @@ export class RowWriter {
     this.#rowCount++;
   }
 
-  /** Ends the current message, and adds it to `digest`. After 'part' another message must follow. */
+  /**
+   * Finishes the current message and adds it to `digest`. After 'part', another message must
+   * follow.
+   */
   end(marker: 'part' | 'done', digest?: RowDigest): void {
     const at = this.#to.take(wordBytes);
     this.#to.view.setBigUint64(at, rowsMarker[marker], true);
@@ -210,7 +226,7 @@ export class RowWriter {
     this.#start = undefined;
   }
 
-  /** Removes the current message, so that the caller can send an error instead. */
+  /** Discards the current message, so that the caller can send an error instead. */
   discard(): void {
     this.#to.truncate(this.#openStart());
     this.#start = undefined;
@@ -222,8 +238,8 @@ export class RowWriter {
   }
 
   /**
-   * The type of a value in the current row. A text with a NUL character is sent like a blob, because in this protocol a
-   * text ends at the first zero byte.
+   * Returns the wire type of a value in the current row. A string with an embedded NUL is encoded
+   * like a blob, because the protocol's strings are NUL-terminated.
    */
   #codeOf(column: number): number {
     const source = this.#source;
@@ -239,7 +255,8 @@ export class RowWriter {
       case valueCode.integer:
       case valueCode.unixTime:
       case valueCode.boolean: {
-        // A NULL in a BOOLEAN column is sent as 0. SQLite returns 0 when it converts NULL to an integer.
+        // A NULL in a BOOLEAN column is sent as 0. SQLite returns 0 when it converts NULL to an
+        // integer.
         const at = to.take(wordBytes);
         to.bytes.writeBigInt64LE(source.columnInteger(column), at);
         break;
@@ -264,7 +281,10 @@ export class RowWriter {
   }
 }
 
-/** Only these exact words count, in upper or lower case. So TIMESTAMP(6) and BOOL are plain. */
+/**
+ * Classifies a column's declared type as a date, a boolean or neither (`plain`). The match is
+ * case-insensitive but otherwise exact, so TIMESTAMP(6) and BOOL are `plain`.
+ */
 function declaredAs(declaredType: string | undefined): Declared {
   switch (declaredType?.toLowerCase()) {
     case 'date':

@@ -13,27 +13,33 @@ import {
 import type { Reader, Writer } from './words.ts';
 import { wordBytes } from './words.ts';
 
-/** The type of the answer ROWS. */
+/** The type code of the ROWS response. */
 export const rowsType = 7;
 
-/** The last word of a ROWS message. After `part` the server sends another message; after `done` the query is complete. */
+/**
+ * The last word of a ROWS message: `part` if another message follows, `done` if the query is
+ * complete.
+ */
 export const rowsMarker = { part: 0xeeee_eeee_eeee_eeeen, done: 0xffff_ffff_ffff_ffffn } as const;
 
 /** The content of one ROWS message. */
 export interface RowBatch<Column = string> {
   readonly columns: readonly Column[];
   readonly rows: readonly (readonly Value[])[];
-  /** These are the last rows of the query. */
+  /** Whether this is the last batch of the query. */
   readonly done: boolean;
 }
 
-/** The size of the header of a row. The header holds the type of each value in four bits, and is a whole number of words. */
+/**
+ * Returns the size of a row header, which holds a 4-bit type code per column and is padded to a
+ * word boundary.
+ */
 export function rowHeaderBytes(columnCount: number): number {
   const bitsOfColumn = 4;
   return Math.ceil((columnCount * bitsOfColumn) / (8 * wordBytes)) * wordBytes;
 }
 
-/** Writes the type of one value into the header of a row. The header must have been filled with zeros before. */
+/** Sets a column's type code in a row header, which must have been zeroed first. */
 export function setRowType(bytes: Buffer, headerAt: number, column: number, code: number): void {
   const at = headerAt + (column >> 1);
   bytes[at] = (bytes[at] ?? 0) | (column % 2 === 0 ? code : code << 4);
@@ -42,20 +48,20 @@ export function setRowType(bytes: Buffer, headerAt: number, column: number, code
 /** A column of a result. */
 export interface DescribedColumn {
   readonly name: string;
-  /** The type in the CREATE TABLE statement. Empty for expressions. */
+  /** The type declared in CREATE TABLE, or empty for an expression. */
   readonly declaredType: string;
 }
 
-/** A column with its declared type. */
+/** The encoding of a column's name and declared type. */
 export const describedColumn = structOf<DescribedColumn>({ name: text, declaredType: text });
 
 /**
- * The body of ROWS: the names of the columns, the rows, and a marker. Each row has a header with the type of each
- * value, and then the values. The type of the first column is in the lower half of the first byte.
+ * The body of ROWS: the column names, the rows, and an end marker. Each row is a header of type
+ * codes followed by the values. The first column's code is in the low nibble of the first byte.
  */
 export const rowBatch: Kind<RowBatch> = batchOf(text, 'n × text name');
 
-/** The same with the declared types of the columns. */
+/** Like `rowBatch`, but includes the declared column types. */
 export const describedRowBatch: Kind<RowBatch<DescribedColumn>> = batchOf(
   describedColumn,
   'n × { text name; text declaredType }',
@@ -77,7 +83,7 @@ function batchOf<Column>(column: Kind<Column>, names: string): Kind<RowBatch<Col
       for (;;) {
         const marker = takeMarker(from);
         if (marker !== undefined) return { columns, rows, done: marker === rowsMarker.done };
-        // A row without columns has no bytes, so without this check the loop would never end.
+        // Reject rows without columns. They occupy no bytes, so this loop would never terminate.
         if (columns.length === 0) throw new WireError('rows have no columns');
         rows.push(readRow(from, columns.length));
       }
@@ -92,7 +98,10 @@ function batchOf<Column>(column: Kind<Column>, names: string): Kind<RowBatch<Col
   };
 }
 
-/** Reads the marker, or nothing if another row follows. */
+/**
+ * Consumes and returns the end marker. If a row comes next instead, consumes nothing and returns
+ * undefined.
+ */
 function takeMarker(from: Reader): bigint | undefined {
   const at = from.take(wordBytes);
   const word = from.bytes.readBigUInt64LE(at);

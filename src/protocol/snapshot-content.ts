@@ -5,7 +5,7 @@ import { count64, nameText } from './kinds.ts';
 import { padded, Writer, wordBytes } from './words.ts';
 
 /**
- * The content of a snapshot, uncompressed, as C servers from 1.17 on write it:
+ * The uncompressed snapshot format, as written by C servers since 1.17:
  *
  *     u64 1                                  format
  *     u64 number of databases
@@ -19,12 +19,12 @@ export const snapshotFormat = 1;
 
 /** A database in a snapshot. */
 export interface SnapshotDatabase {
-  /** One character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly name: string;
   readonly pageCount: number;
 }
 
-/** The beginning of a snapshot. */
+/** Encodes the snapshot header. */
 export function headOf(databases: number): Buffer {
   const head = Buffer.alloc(16);
   head.writeBigUInt64LE(BigInt(snapshotFormat), 0);
@@ -32,7 +32,10 @@ export function headOf(databases: number): Buffer {
   return head;
 }
 
-/** What comes before the pages of a database in a snapshot. `walBytes` follow them. */
+/**
+ * Encodes the header that precedes a database's pages. `walBytes` is the size of the WAL that
+ * follows the pages.
+ */
 export function headOfDatabase({ name, pageCount }: SnapshotDatabase, walBytes = 0): Buffer {
   const writer = new Writer();
   nameText.write(writer, name, 0);
@@ -41,7 +44,7 @@ export function headOfDatabase({ name, pageCount }: SnapshotDatabase, walBytes =
   return writer.takeBytes();
 }
 
-/** The length of a snapshot with these databases. */
+/** Returns the size of a snapshot of these databases. */
 export function snapshotBytes(databases: Iterable<SnapshotDatabase>): number {
   let sizeBytes = 16;
   for (const { name, pageCount } of databases) {
@@ -50,16 +53,19 @@ export function snapshotBytes(databases: Iterable<SnapshotDatabase>): number {
   return sizeBytes;
 }
 
-/** Reads the beginning of a snapshot. Returns the number of its databases. @throws WireError */
+/**
+ * Reads the snapshot header and returns the number of databases.
+ * @throws WireError
+ */
 export async function readHead(stream: ByteStream): Promise<number> {
   const format = await stream.takeCount();
   if (format !== snapshotFormat) throw new WireError(`snapshot format ${format} is unknown`);
   return stream.takeCount();
 }
 
-/** What comes before the pages of a database. */
+/** The header that precedes a database's pages. */
 export interface ImageHead {
-  /** One character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly name: string;
   readonly imageBytes: number;
   readonly walBytes: number;
@@ -73,7 +79,10 @@ export async function readHeadOfDatabase(stream: ByteStream): Promise<ImageHead>
   return { name, imageBytes, walBytes: await stream.takeCount() };
 }
 
-/** The longest database name that a snapshot may have. Clients cannot use names longer than 504 bytes. */
+/**
+ * The maximum length in bytes of a database name in a snapshot. It is deliberately well above the
+ * 504-byte limit on the names that clients may use.
+ */
 const maxNameBytes = 4096;
 
 async function readName(stream: ByteStream): Promise<string> {

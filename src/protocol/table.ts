@@ -4,21 +4,22 @@ import type { Kind } from './kinds.ts';
 import { Reader, type Writer, wordBytes } from './words.ts';
 
 /**
- * The schema of messages that only dqlited has. C servers use small numbers, and answer "unrecognized schema version"
- * to this one.
+ * The schema number that marks a message as one of dqlited's protocol extensions. (The schema
+ * number is a field in the message header that selects a variant of the message.) C servers use
+ * only small numbers, and reject this one with "unrecognized schema version".
  */
 export const extensionSchema = 128;
 
 /**
- * Describes one message. The types, the encoder, the decoder, the random samples for tests and the documentation are
- * all derived from such rows.
+ * The definition of one message. Its TypeScript type, encoder, decoder, random test samples and
+ * documentation are all derived from it.
  */
 export interface Row {
-  /** The type in the header of the message. */
+  /** The type code in the message header. */
   readonly type: number;
-  /** The schemas in the header for which this row is valid. */
+  /** The schema numbers to which this definition applies. */
   readonly schemas: readonly number[];
-  /** Printed into docs/wire-protocol.md. */
+  /** The description shown in docs/wire-protocol.md. */
   readonly doc: string;
   // biome-ignore lint/suspicious/noExplicitAny: a row may hold fields of any kind
   readonly fields: { readonly [field: string]: Kind<any> };
@@ -26,52 +27,58 @@ export interface Row {
 
 type ValueOf<K> = K extends Kind<infer T> ? T : never;
 type FieldsOf<R extends Row> = { readonly [F in keyof R['fields']]: ValueOf<R['fields'][F]> };
-/** A message object has a `schema` only if its row has several. */
+/**
+ * A message object has a `schema` property only if its definition, `R`, allows several schema
+ * numbers.
+ */
 type SchemaOf<R extends Row> = R['schemas'] extends readonly [number]
   ? unknown
   : { readonly schema: R['schemas'][number] };
 
-/** The type of the message object that row `N` of table `T` describes, such as `{ kind: 'open', filename: string, … }`. */
+/**
+ * The type of the message object that row `N` of table `T` describes, such as
+ * `{ kind: 'open', filename: string, … }`.
+ */
 export type MessageOf<T, N extends keyof T> = T[N] extends Row
   ? { readonly kind: N } & SchemaOf<T[N]> & FieldsOf<T[N]>
   : never;
 
-/** The type of all message objects of a table. Their `kind` is the name of the row. */
+/** The union of all message types in a table, discriminated by `kind`, which is the row's name. */
 export type AnyMessageOf<T> = { [N in keyof T]: MessageOf<T, N> }[keyof T];
 
-/** Writes and reads the messages of one table. */
+/** Encodes and decodes the messages of one table. */
 export interface Codec<M extends { readonly kind: PropertyKey }> {
-  /** Writes a message between a client and a server, with its header. */
+  /** Writes a client protocol message, including its header. */
   write(to: Writer, message: M): void;
   /** Writes a message without its header. */
   writeBody(to: Writer, message: M): void;
-  /** The type that a kind of message has in its header. */
+  /** Returns the type code for a kind of message. */
   typeOf(kind: M['kind']): number;
-  /** Whether the table has a message of this type. */
+  /** Returns true if the table defines a message with this type code. */
   hasType(type: number): boolean;
   /**
-   * Decodes the body of a message; undefined when the table has no such type and schema. Words after the last field are
-   * ignored. Fields with bytes are not copied: they are views of `body`.
-   * @throws WireError when the body does not fit the type
-   * @throws DqliteError when a value is not allowed
+   * Decodes a message body. Returns undefined if the type and schema are not in the table. Trailing
+   * words are ignored. Binary fields are views into `body`, not copies.
+   * @throws WireError if the body is malformed
+   * @throws DqliteError if a value is not allowed
    */
   decode(type: number, schema: number, body: Buffer): M | undefined;
-  /** Like `decode`, but reads from a reader. So the caller can see what follows the last field. */
+  /** Like `decode`, but takes a reader, so the caller can inspect any trailing bytes. */
   read(type: number, schema: number, from: Reader): M | undefined;
   /** Returns a random message, for tests. */
   sample(kind: M['kind'], random: Random): M;
-  /** The table in Markdown, for docs/wire-protocol.md. */
+  /** Renders the table as Markdown for docs/wire-protocol.md. */
   describe(): string;
 }
 
-/** A row of the table, prepared for fast encoding and decoding. */
+/** The definition of one message (a `Row`), prepared for fast encoding and decoding. */
 interface Plan {
   readonly kind: string;
   readonly row: Row;
   readonly fields: readonly { readonly name: string; readonly kind: Kind<unknown> }[];
 }
 
-/** Makes the codec for a table of messages. */
+/** Creates the codec for a table of messages. */
 export function codecOf<const T extends Record<string, Row>>(table: T): Codec<AnyMessageOf<T>> {
   type M = AnyMessageOf<T> & { readonly kind: keyof T & string };
   const byKind = new Map<string, Plan>();
@@ -153,14 +160,17 @@ function sampleMessage(plan: Plan, random: Random): Record<string, unknown> {
   return message;
 }
 
-/** Writes the header of a message. `endMessage` must follow, because it writes the length. */
+/** Writes a message header. The caller must later call `endMessage` to fill in the length. */
 export function startMessage(to: Writer, type: number, schema: number): void {
   const at = to.take(wordBytes);
   to.bytes.writeUInt32LE(0, at);
   to.bytes.writeUInt32LE(type | (schema << 8), at + 4);
 }
 
-/** Ends a message: writes its length into the header. `start` is the `Writer.length` before `startMessage`. */
+/**
+ * Finishes a message by patching its length into the header. `start` is the value of
+ * `Writer.length` before `startMessage`.
+ */
 export function endMessage(to: Writer, start: number): void {
   const bodyBytes = to.length - start - wordBytes;
   assert(bodyBytes % wordBytes === 0, 'a message is a whole number of words');

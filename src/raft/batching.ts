@@ -4,20 +4,33 @@ import { majority } from './quorum.ts';
 import type { Instant } from './types.ts';
 
 /*
- * A commit needs only a majority. When the answer of a follower comes after the commit, nobody has waited for this follower. It then gets the
- * entries of `batchIntervalMs` in one message, and writes them with one sync. For Raft this is the same as a slower network. See
- * docs/design/consensus.md.
+ * A commit needs only a majority, so a follower whose acknowledgement arrives after the commit is
+ * off the critical path. The leader sends such a follower `batchIntervalMs` worth of entries in one
+ * message, which it writes with a single fsync. To Raft, this is indistinguishable from a slower
+ * network. See docs/design/consensus.md.
  */
 
-/** When entries wait and none is committed for this share of the interval, a server may have stalled. Then the late followers get the entries. */
+/**
+ * Followers that are not needed for a quorum receive their entries in delayed batches. If entries
+ * are pending and none has committed for this fraction of `batchIntervalMs`, the leader sends the
+ * batch early, because one of the faster followers may have stalled and the delayed ones may now be
+ * needed.
+ */
 const stalledShare = 1 / 5;
 
-/** Whether the other servers commit without this follower. Ask when it has acknowledged new entries, before `advanceCommit`. */
+/**
+ * Returns whether the other servers are committing entries without this follower, which makes it
+ * safe to send it entries in batches. Call it after the follower acknowledges new entries, and
+ * before `advanceCommit`.
+ */
 export function isNotNeeded(core: Core, leader: Leader, progress: Progress): boolean {
   return progress.match <= core.commitIndex && isMajorityWithout(core, leader, progress);
 }
 
-/** Whether a majority of the voters gets each entry at once, even if this follower does not. */
+/**
+ * Returns whether a quorum would still receive every entry immediately if the follower `left` were
+ * switched to batched delivery.
+ */
 function isMajorityWithout(core: Core, leader: Leader, left: Progress): boolean {
   let voters = 0;
   let prompt = 0;
@@ -31,15 +44,22 @@ function isMajorityWithout(core: Core, leader: Leader, left: Progress): boolean 
   return prompt >= majority(voters);
 }
 
-/** Notes since when entries wait for the next commit. Call it after each event, before `waitsForBatch`. */
+/**
+ * Records when entries started waiting for the next commit. Call it after each event, before
+ * `waitsForBatch`.
+ */
 export function watchCommits({ commitIndex, log, now }: Core, leader: Leader): void {
   if (commitIndex < log.lastIndex && leader.waitsSince === forever) leader.waitsSince = now;
 }
 
-/** Whether new entries for this follower wait for its next batch. If so, `leader.batchAt` is not later than that batch. */
+/**
+ * Returns whether new entries should be held back and sent to this follower later, in one batch. If
+ * so, also ensures that the timer `leader.batchAt` fires by the time that batch is due.
+ */
 export function waitsForBatch(core: Core, leader: Leader, progress: Progress): boolean {
   if (!progress.getsBatches || progress.next > core.log.lastIndex) return false;
-  // A change of the members or of the leader waits for certain followers.
+  // A membership change or leadership transfer has to wait for specific followers to catch up, so
+  // do not delay entries while either is in progress.
   if (leader.change !== undefined || leader.transfer !== undefined) return false;
   const { batchIntervalMs } = core.options;
   const { sentAllAt } = progress;

@@ -4,12 +4,17 @@ import type { AppendEntries, InstallSnapshot } from './messages.ts';
 import type { EntryName, Index } from './types.ts';
 
 /*
- * Raft relies on disks that keep what they have acknowledged. When a data directory is replaced by an older copy, a leader can be elected
- * that lacks committed entries, and the cluster has two histories. A server with the other history cannot follow that leader: its state
- * machine has applied entries that the leader does not have. Such a server takes no more part, and its log stays as it is.
+ * Raft assumes that a disk never loses acknowledged writes. If a data directory is replaced with an
+ * older copy, a leader that is missing committed entries can be elected, and the cluster's history
+ * diverges. A server on the other branch cannot follow that leader, because its state machine has
+ * applied entries that the leader does not have. Such a server withdraws from the cluster and
+ * leaves its log untouched.
  */
 
-/** Why this server cannot have the history of the leader that has sent `message`. Undefined: nothing speaks against it. */
+/**
+ * Returns the reason why this server's history conflicts with that of the leader that sent
+ * `message`, or undefined if there is no sign of a conflict.
+ */
 export function contradictionIn(
   core: Core,
   leader: Sender,
@@ -28,7 +33,10 @@ export function contradictionIn(
   return found && `its entry ${found.index} of term ${found.term} contradicts a committed one`;
 }
 
-/** Whether another server than `leader` has led the term of the message. A voter has then forgotten its vote. */
+/**
+ * Returns whether a server other than `leader` has already led the message's term. Two leaders in
+ * one term are only possible if some voter has lost the record of its vote.
+ */
 function hasOtherLeader(
   { lastLeader }: Core,
   leader: Sender,
@@ -37,7 +45,10 @@ function hasOtherLeader(
   return lastLeader?.term === term && lastLeader.id !== leader.id;
 }
 
-/** Whether this server leads the term of the message, or still hears another server that does. */
+/**
+ * Returns whether the message's term already has a live leader: either this server, or another one
+ * that it still hears from.
+ */
 export function isSecondLeader(
   core: Core,
   leader: Sender,
@@ -49,7 +60,10 @@ export function isSecondLeader(
   return hasOtherLeader(core, leader, message) && core.now < after(state.heardAt, state.promiseMs);
 }
 
-/** After a start the commit index is that of the snapshot, but the last run may have left a note of a later one. */
+/**
+ * Returns the highest index known to be committed. After a restart, the commit index falls back to
+ * the snapshot's index, but the previous run may have recorded a higher one.
+ */
 function knownCommitted({ commitIndex, log, options }: Core): Index {
   const noted = options.committedBefore;
   const isLater = noted !== undefined && noted.index > commitIndex;
@@ -60,12 +74,15 @@ function contradicts({ log }: Core, committed: Index, { index, term }: EntryName
   if (index > committed || term === 0) return false;
   const own = log.termAt(index);
   if (own !== undefined) return own !== term;
-  // The snapshot has the entry. Terms only rise along a log, except that the recovery of C dqlite appends an entry of term 1.
+  // The local entry at `index` has been compacted into the snapshot, so its term is unknown, but it
+  // cannot exceed the snapshot's term because terms never decrease along a log. A higher `term` is
+  // therefore a conflict. A snapshot with term 1 is exempt, because C dqlite's recovery procedure
+  // appends an entry with term 1 regardless of the terms before it.
   const newest = log.snapshot?.term ?? 0;
   return term > newest && newest > 1;
 }
 
-/** From now on this server neither follows nor votes. */
+/** Withdraws this server from the cluster: from now on, it neither follows a leader nor votes. */
 export function withdraw(core: Core, contradiction: Contradiction): void {
   becomeFollower(core, contradiction.term, undefined);
   core.contradiction = contradiction;

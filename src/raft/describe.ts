@@ -2,17 +2,20 @@ import type { Effects, Event, Outbound, Persist, Settlement, Transition } from '
 import type { PeerMessage } from './messages.ts';
 import type { Configuration, Entry, SnapshotMeta, Vote } from './types.ts';
 
-/** `3/1`: index and term. Together they name the same entry on all servers. */
+/** Formats an index and term as `3/1`. The pair identifies the same entry on every server. */
 export function describePlace({ index, term }: Pick<Entry, 'index' | 'term'>): string {
   return `${index}/${term}`;
 }
 
-/** `3/1 command 16B`: index, term, type and size of an entry. */
+/** Formats an entry's index, term, type and size: `3/1 command 16B`. */
 export function describeEntry(entry: Entry): string {
   return `${describePlace(entry)} ${entry.type} ${entry.data.length}B`;
 }
 
-/** `[3/1 command 16B, 4/1 …]`. Of more than three entries only the first and the last are shown. */
+/**
+ * Formats entries as `[3/1 command 16B, 4/1 …]`. If there are more than three, only the first and
+ * last are shown.
+ */
 function describeEntries(entries: readonly Entry[]): string {
   const [first] = entries;
   const last = entries.at(-1);
@@ -21,17 +24,19 @@ function describeEntries(entries: readonly Entry[]): string {
   return `[${describeEntry(first)} .. ${describeEntry(last)}]`;
 }
 
-/** `1 voter, 2 standby`. */
+/**
+ * Formats a configuration as a list of server ids, each followed by its role: `1 voter, 2 standby`.
+ */
 export function describeConfiguration(configuration: Configuration): string {
   return configuration.servers.map(({ id, role }) => `${id} ${role}`).join(', ') || 'nobody';
 }
 
-/** `10/2 (1 voter)`: the last entry that a snapshot covers, and its configuration. */
+/** Formats a snapshot's last included entry and its configuration: `10/2 (1 voter)`. */
 export function describeSnapshot(meta: SnapshotMeta): string {
   return `${meta.index}/${meta.term} (${describeConfiguration(meta.configuration)})`;
 }
 
-/** Describes a message between servers in one line. */
+/** Formats a peer message as a single line. */
 export function describeMessage(message: PeerMessage): string {
   const head = `${message.kind} term=${message.term}`;
   switch (message.kind) {
@@ -58,12 +63,12 @@ export function describeMessage(message: PeerMessage): string {
   }
 }
 
-/** `2 <- appendEntries …`. */
+/** Formats an outgoing message, preceded by the recipient's id: `2 <- appendEntries …`. */
 function describeOutbound({ to, message }: Outbound): string {
   return `${to.id} <- ${describeMessage(message)}`;
 }
 
-/** Describes an event in one line. */
+/** Formats an event as a single line. */
 export function describeEvent(event: Event): string {
   switch (event.type) {
     case 'tick':
@@ -115,7 +120,7 @@ export function describeEvent(event: Event): string {
   }
 }
 
-/** Describes the effects of a step: one line for each, in the order in which the driver carries them out. */
+/** Formats the effects of a step, one per line, in the order in which the driver executes them. */
 export function describeEffects(effects: Effects): string[] {
   const lines: string[] = [];
   if (effects.persist !== undefined) lines.push(...describePersist(effects.persist));
@@ -148,14 +153,15 @@ export function describeEffects(effects: Effects): string[] {
 }
 
 /**
- * Describes the decisions of Raft in one step, for the trace: one line for each. Messages and durable writes are not
- * included, because traced-ports.ts writes them to the trace.
+ * Formats Raft's decisions in one step for the trace, one per line. Messages and durable writes are
+ * omitted, because traced-ports.ts traces them.
  */
 export function describeDecisions(event: Event, effects: Effects): string[] {
   const { persist, apply } = effects;
   const lines: string[] = [];
   if (event.type === 'propose') {
-    // The first new entries are the proposals. If the proposals were refused, there are no new entries.
+    // Accepted proposals come first among the entries appended in this step, one entry for each. If
+    // the proposals were rejected, nothing was appended.
     const entries = persist?.append.slice(0, event.proposals.length) ?? [];
     const tickets = event.proposals.map(({ ticket }) => String(ticket));
     if (entries.length > 0) {
@@ -167,7 +173,10 @@ export function describeDecisions(event: Event, effects: Effects): string[] {
   return [...lines, ...describeEffects({ ...effects, persist: undefined, send: [], apply: [] })];
 }
 
-/** Events that are not in the trace of decisions. They are too frequent, or traced-ports.ts writes a line for them. */
+/**
+ * Events omitted from the decision trace, either because they are too frequent or because
+ * traced-ports.ts already traces them.
+ */
 const hiddenEvents: readonly Event['type'][] = [
   'tick',
   'receive',
@@ -181,7 +190,7 @@ function describePlaces(entries: readonly Entry[]): string {
   return named('entry', 'entries', entries.map(describePlace));
 }
 
-/** `entry 3/1`, `entries 3/1 .. 9/1`. */
+/** Formats a single item as `entry 3/1`, and several as `entries 3/1 .. 9/1`. */
 function named(one: string, several: string, names: readonly string[]): string {
   return names.length === 1 ? `${one} ${names[0]}` : `${several} ${names[0]} .. ${names.at(-1)}`;
 }
@@ -198,8 +207,8 @@ function describePersist(persist: Persist): string[] {
 }
 
 /**
- * Describes the changes of a durable write: `append [3/1 command 16B]`. Undefined when the write changes nothing, and
- * only makes answers wait for the write before it.
+ * Formats the changes in a durable write: `append [3/1 command 16B]`. Returns undefined for an
+ * empty write, which only holds back responses until the previous write is durable.
  */
 export function describeWrite(write: Persist): string | undefined {
   const { vote, snapshot, truncateFrom, append } = write;
@@ -218,7 +227,7 @@ function describeSettlement(settlement: Settlement): string {
   return `settle ${ticket}: refused, ${settlement.why}${detail}`;
 }
 
-/** Describes the state of a server in the cluster in one line. */
+/** Formats a server's state in the cluster as a single line. */
 export function describeTransition(transition: Transition): string {
   const { state, term, leader, ready, transferring, configuration } = transition;
   const { lacksSpace, refusesWrites, shouldHandOver } = transition;

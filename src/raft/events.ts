@@ -16,15 +16,17 @@ import type {
 } from './types.ts';
 
 /**
- * The number of a proposal, read, change or transfer. Its outcome is reported with this number. A process never uses
- * one twice.
+ * Identifies a request to Raft (a proposal, read, membership change or leadership transfer), so
+ * that its outcome can be matched to it. Tickets are never reused within a process.
  */
 export type Ticket = number;
 
 /**
- * A membership change. Each change affects one server (Raft dissertation, section 4.1). With `force` the change is made
- * even if too few voters are left to commit writes. `knowsExtensions`: the new server can read all entries (see `StateFormat`). For
- * another one the leader first takes a snapshot that covers the extensions.
+ * A membership change, which affects one server at a time (Raft dissertation, section 4.1).
+ *
+ * `force` applies the change even if too few voters would remain to commit writes.
+ * `knowsExtensions` means that the new server can decode every entry format (see `StateFormat`). If
+ * it cannot, the leader first takes a snapshot that covers the entries in newer formats.
  */
 export type Change =
   | {
@@ -36,8 +38,9 @@ export type Change =
   | { readonly kind: 'assign'; readonly id: ServerId; readonly role: Role; readonly force?: true }
   | { readonly kind: 'remove'; readonly id: ServerId; readonly force?: true }
   /**
-   * The member has lost its data, and cannot come back. Another server with the same address, and without data, takes its place as a
-   * spare. One entry of the log does both, so the cluster never has a member less.
+   * Replaces member `id`, which has lost its data and cannot rejoin. The empty server `by`, at the
+   * same address, takes its place with the role of spare. A single log entry performs both the
+   * removal and the addition, so the number of members never drops.
    */
   | {
       readonly kind: 'replace';
@@ -45,73 +48,93 @@ export type Change =
       readonly by: ServerId;
       readonly knowsExtensions?: boolean;
     }
-  /** The member has a new address. A member that had it before gets the old address of this one, until it tells its own. */
+  /**
+   * Changes the address of member `id`. If the configuration lists another member at the new
+   * address, that member is given the old address of `id` as a placeholder until it reports its
+   * actual one.
+   */
   | { readonly kind: 'move'; readonly id: ServerId; readonly address: string };
 
-/** Events that carry a request of this server's clients or operators. */
+/** The events that carry a request from this server's clients or operators. */
 export type RequestEvent = Extract<
   Event,
   { readonly type: 'propose' | 'read' | 'committed' | 'change' | 'transfer' }
 >;
 
-/** Everything that can happen to a Raft server. Only events change its state. */
+/** An input to the Raft state machine. Its state changes only in response to events. */
 export type Event =
-  /** The time that `Raft.nextDeadline` gave has come. */
+  /** `Raft.nextDeadline` has been reached. */
   | { readonly type: 'tick' }
   | { readonly type: 'receive'; readonly from: Sender; readonly message: PeerMessage }
   | {
       readonly type: 'propose';
-      /** The commands are refused if this server is not the leader of this term. */
+      /**
+       * The proposals are rejected unless this server is the leader and its current term equals
+       * `term`.
+       */
       readonly term: Term;
       readonly proposals: readonly { readonly ticket: Ticket; readonly command: Buffer }[];
     }
   /**
-   * A linearizable read (ReadIndex). It is done when a majority has confirmed that this server was the leader at this
-   * event.
+   * A linearizable read (ReadIndex). It completes once a quorum confirms that this server was still
+   * the leader when the event occurred.
    */
   | { readonly type: 'read'; readonly ticket: Ticket }
   /**
-   * The leader has told another part of this server that this entry is committed. So a follower need not wait for the next
-   * message of the leader to Raft.
+   * The leader has reported, through a channel other than Raft, that `entry` is committed. A
+   * follower can therefore advance its commit index without waiting for the leader's next Raft
+   * message.
    */
   | { readonly type: 'committed'; readonly ticket: Ticket; readonly entry: EntryName }
   | { readonly type: 'change'; readonly ticket: Ticket; readonly change: Change }
-  /** Transfer leadership. If `to` is undefined, the leader chooses the voter with the longest log. */
+  /**
+   * Transfers leadership. If `to` is undefined, the leader picks the voter with the longest log.
+   */
   | { readonly type: 'transfer'; readonly ticket: Ticket; readonly to: ServerId | undefined }
-  /** The `Persist` with this number is on the disk. */
+  /** The `Persist` with this sequence number is now durable. */
   | { readonly type: 'persisted'; readonly write: number }
-  /** The disk of this server is full, or has space again. */
+  /** This server's disk has filled up, or has free space again. */
   | { readonly type: 'space'; readonly lacking: boolean }
-  /** Some files of the log or a snapshot are damaged. A new snapshot has to take their place. */
+  /** Log or snapshot files are corrupt, and must be replaced by a new snapshot. */
   | { readonly type: 'filesDamaged' }
-  /** A new snapshot would free much of the disk: it is due as soon as possible. */
+  /** Requests a snapshot as soon as possible, because it would reclaim a lot of disk space. */
   | { readonly type: 'snapshotWanted' }
-  /** This server has little to do. The log needs memory only for followers that are a little behind. */
+  /**
+   * This server is mostly idle, so the log may shrink its in-memory cache to the few entries that a
+   * slightly lagging follower would need.
+   */
   | { readonly type: 'idle' }
-  /** The snapshot of `Effects.takeSnapshot` is on the disk. `meta` is undefined if it could not be written. */
+  /**
+   * The snapshot requested by `Effects.takeSnapshot` is on disk. `meta` is undefined if the write
+   * failed.
+   */
   | {
       readonly type: 'snapshotTaken';
       readonly meta: SnapshotMeta | undefined;
-      /** The size of its databases, uncompressed. */
+      /** The uncompressed size of the snapshot's databases. */
       readonly sizeBytes?: number;
     }
-  /** The snapshot of `Effects.shipSnapshot` was sent. `whole` is false if the connection broke before its end. */
+  /**
+   * The transfer requested by `Effects.shipSnapshot` has finished. `whole` is false if the
+   * connection broke partway through.
+   */
   | { readonly type: 'snapshotShipped'; readonly to: ServerId; readonly whole: boolean }
   /**
-   * A chunk of a snapshot has arrived. So the leader is alive, although its heartbeats have to wait until the whole
-   * snapshot is sent.
+   * A snapshot chunk has arrived. This shows that the leader is alive while its heartbeats are
+   * queued behind the snapshot.
    */
   | { readonly type: 'snapshotArriving'; readonly from: Sender; readonly term: Term }
-  /** Some bytes of a message have arrived from `peer`, but not all of them. */
+  /** Part of a message has arrived from `peer`. */
   | { readonly type: 'messageArriving'; readonly peer: ServerId }
   /**
    * A follower reports that it is still receiving or storing the snapshot that this server sent in
-   * `term`. It cannot answer heartbeats meanwhile, because they are queued behind the snapshot.
+   * `term`. It cannot respond to heartbeats in the meantime, because they are queued behind the
+   * snapshot.
    */
   | { readonly type: 'snapshotKeepalive'; readonly peer: ServerId; readonly term: Term }
   /**
-   * The entries of `Effects.readEntries` are in memory again. There are none when the disk does not have them any more, or cannot read
-   * them.
+   * The read requested by `Effects.readEntries` has completed. `entries` is empty if they are no
+   * longer on disk or could not be read.
    */
   | {
       readonly type: 'entriesRead';
@@ -119,131 +142,197 @@ export type Event =
       readonly from: Index;
       readonly entries: readonly Entry[];
     }
-  /** The connection on which this peer sends has broken. Its process may have ended. */
+  /** The inbound connection from this peer has broken. The peer's process may have died. */
   | { readonly type: 'disconnected'; readonly peer: ServerId }
-  /** The connection to this peer has broken. Messages that it has not answered may be lost. */
+  /**
+   * The outbound connection to this peer has broken. Unacknowledged messages may have been lost.
+   */
   | { readonly type: 'unreachable'; readonly peer: ServerId };
 
-/** The id and the address that a peer gave when it connected. */
+/** The id and address that a peer announced when it connected. */
 export interface Sender {
   readonly id: ServerId;
   readonly address: string;
-  /** See `RaftOptions.isWitness`. C servers and older versions are never witnesses. */
+  /**
+   * Whether the peer is a witness, a server that votes but serves no clients (see
+   * `RaftOptions.isWitness`). C dqlite servers and older dqlited releases are never witnesses.
+   */
   readonly isWitness?: boolean | undefined;
 }
 
-/** A leader has a history that this server cannot follow: see contradiction.ts. */
+/** Describes a leader whose history conflicts with this server's. See contradiction.ts. */
 export interface Contradiction {
-  /** The address and the term of that leader. */
+  /** The conflicting leader's address and term. */
   readonly leader: string;
   readonly term: Term;
   readonly why: string;
 }
 
-/** What the driver has to do after one event. It carries out the parts in this order, and makes no decisions itself. */
+/**
+ * The work that the driver must do in response to one event. The driver processes the fields in the
+ * order in which they are declared here, and makes no decisions of its own.
+ */
 export interface Effects {
-  /** A durable write. Writes are carried out in order. */
+  /** A durable write. Writes are executed in order. */
   readonly persist: Persist | undefined;
-  /** Messages that depend on no write. They can be sent at once, in any order, and may be lost. */
+  /**
+   * Messages that do not depend on any write. They can be sent immediately, and may be reordered or
+   * lost.
+   */
   readonly send: readonly Outbound[];
-  /** Replace the state of the state machine by this snapshot of the leader. */
+  /** A snapshot from the leader to restore the state machine from. */
   readonly restore: Snapshot | undefined;
-  /** Release this snapshot. It is not needed. */
+  /** A snapshot that is not needed and must be released. */
   readonly discard: Snapshot | undefined;
-  /** Committed entries for the state machine. It gets each entry exactly once, in the order of the log. */
+  /**
+   * Committed entries for the state machine. Each entry is delivered exactly once, in log order.
+   */
   readonly apply: readonly Applied[];
-  /** The outcomes of reads, changes, transfers and refused proposals. Report them after `apply`. */
+  /**
+   * The outcomes of reads, changes, transfers and rejected proposals. They must be reported after
+   * `apply`.
+   */
   readonly settle: readonly Settlement[];
-  /** Take a snapshot of the state machine after the last entry of `apply`. More entries may come with the next event. */
+  /**
+   * Requests a snapshot of the state machine as of the last entry in `apply`. The driver must
+   * capture the state before it handles the next event, which may deliver more entries.
+   */
   readonly takeSnapshot: SnapshotMeta | undefined;
-  /** Read the newest snapshot from the disk and send it to this follower, which is too far behind. */
+  /**
+   * Requests that the latest snapshot be read from disk and sent to a follower that has fallen too
+   * far behind.
+   */
   readonly shipSnapshot:
     | { readonly to: Server; readonly term: Term; readonly meta: SnapshotMeta }
     | undefined;
-  /** Read these entries of the log from the disk, for those who need them. */
+  /** Requests that evicted log entries be read back from disk. */
   readonly readEntries: readonly EntriesWanted[];
-  /** The new state of this server in the cluster, if it has changed. A leader that gives way hears it before `apply`. */
+  /**
+   * This server's new state in the cluster, if it changed. When a leader steps down, the transition
+   * is delivered before `apply`.
+   */
   readonly transition: Transition | undefined;
-  /** A message that a correct server never sends. Raft has ignored it. */
+  /** A message that Raft ignored because no correct server would send it. */
   readonly ignored: Ignored | undefined;
 }
 
-/** An ignored message of a peer, and the reason. */
+/** The sender of an ignored message, and why it was ignored. */
 export interface Ignored {
   readonly from: Sender;
   readonly why: string;
 }
 
-/** A message, and the server to send it to. */
+/** A message and its recipient. */
 export interface Outbound {
   readonly to: { readonly id: ServerId; readonly address: string };
   readonly message: PeerMessage;
 }
 
-/** Entries from `from` on, for the follower `to`, or for the state machine of this server. A little more than `bytes` of data is enough. */
+/**
+ * A request to read log entries from disk, starting at index `from`. `to` is the follower that
+ * needs them, or this server's own id if they are for its state machine. The read may stop once it
+ * has more than `bytes` of entry data.
+ */
 export interface EntriesWanted {
   readonly to: ServerId;
   readonly from: Index;
   readonly bytes: number;
 }
 
-/** One durable write. It has up to four changes, which are made in this order. */
+/**
+ * A durable write with up to four optional changes, which are applied in this order: `vote`,
+ * `snapshot`, `truncateFrom` and `append`.
+ */
 export interface Persist {
-  /** The first write has the number 1, the next one 2, and so on. The `persisted` event names the write by this number. */
+  /**
+   * The write's sequence number, starting at 1. The `persisted` event refers to the write by this
+   * number.
+   */
   readonly write: number;
   readonly vote: Vote | undefined;
-  /** Use this snapshot of the leader instead of the own log and the own snapshot. */
+  /** A snapshot from the leader that replaces the local log and snapshot. */
   readonly snapshot: Snapshot | undefined;
-  /** Remove this entry and all entries after it. */
+  /** Truncates the log from this index onward, inclusive. */
   readonly truncateFrom: Index | undefined;
   readonly append: readonly Entry[];
-  /** Send these messages when the write is on the disk, and not earlier. They are true only then. */
+  /**
+   * Messages that must not be sent until the write is durable, such as votes and acknowledgements.
+   */
   readonly then: readonly Outbound[];
 }
 
-/** A committed entry. It has a ticket if it was proposed on this server during the current leadership. */
+/**
+ * A committed entry. It carries a ticket if this server proposed it during its current leadership.
+ */
 export interface Applied {
   readonly entry: Entry;
   readonly ticket: Ticket | undefined;
-  /** The data of the entry is only the head of its command. Absent: the data is whole. */
+  /**
+   * If present, the entry's data holds only the beginning of the command, and this field locates
+   * the remainder in the on-disk log.
+   */
   readonly rest?: RestInLog | undefined;
 }
 
-/** The outcome of a ticket. Committed proposals get none: they are in `Effects.apply` with their ticket. */
+/**
+ * The outcome of a request. A proposal only gets a `Settlement` if it is rejected. If it commits,
+ * it appears in `Effects.apply` with its ticket instead.
+ */
 export type Settlement =
-  /** For a read: answer it when the state machine has applied the entry `index`. */
+  /**
+   * The request succeeded. If it was a read, it may be served once the state machine has applied
+   * entry `index`.
+   */
   | { readonly ticket: Ticket; readonly outcome: 'done'; readonly index: Index }
   | {
       readonly ticket: Ticket;
       readonly outcome: 'refused';
       readonly why: ErrorName;
-      /** Numbers and names that are added to the text of the error. */
+      /** Specifics, such as numbers and names, to append to the error message. */
       readonly detail?: string;
     };
 
-/** The state of a server in the cluster. Each transition has all fields, not only those that have changed. */
+/**
+ * A server's state in the cluster. Every transition carries the full state, not just the fields
+ * that changed.
+ */
 export interface Transition {
   readonly state: 'follower' | 'preCandidate' | 'candidate' | 'leader';
   readonly term: Term;
   readonly leader: Sender | undefined;
-  /** This server is the leader, and the state machine has got the first entry of the term. Reads and writes may start. */
+  /**
+   * Whether this server is the leader and has passed its term's first entry to the state machine,
+   * so that reads and writes may begin.
+   */
   readonly ready: boolean;
-  /** This server is the leader and transfers its leadership. It refuses new writes and changes. */
+  /**
+   * Whether this server is transferring its leadership, during which it rejects new writes and
+   * membership changes.
+   */
   readonly transferring: boolean;
-  /** The disk of this server is full. */
+  /** Set if this server's disk is full. */
   readonly lacksSpace?: true;
-  /** This server is the leader and refuses new writes, because its own disk or the disks of too many voters are full. */
+  /**
+   * Set if this server is the leader but rejects new writes, because its own disk is full or too
+   * many voters' disks are.
+   */
   readonly refusesWrites?: true;
   /**
-   * This server is the leader and its disk is full, but a majority of the voters has space. One of them should become
-   * the leader.
+   * Set if this server is the leader and its disk is full, while a quorum of voters still has free
+   * space. Leadership should then be transferred to one of those voters.
    */
   readonly shouldHandOver?: true;
-  /** This server executes no SQL, whether it leads or follows. */
+  /** Set if this server is a witness, which never executes SQL, even as the leader. */
   readonly isWitness?: true;
-  /** This server takes no more part in the cluster. */
+  /**
+   * Set if this server has withdrawn from the cluster because its history conflicts with the
+   * leader's.
+   */
   readonly contradiction?: Contradiction;
-  /** The earlier leader that was replaced because it fell silent. Nobody should wait for its answers. */
+  /**
+   * The previous leader, if it was replaced because it went silent. Callers should stop waiting for
+   * its responses.
+   */
   readonly silentLeader?: ServerId | undefined;
   readonly configuration: Configuration;
 }

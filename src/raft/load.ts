@@ -2,28 +2,29 @@ import type { Loaded, RaftStore, StateMachine } from './ports.ts';
 import { plainFormat, type StateFormat } from './state-format.ts';
 import type { Index, Snapshot, SnapshotMeta, Term } from './types.ts';
 
-/** A snapshot that the machine loads. */
+/** A snapshot restore in progress. */
 interface Restore {
   readonly meta: SnapshotMeta;
-  /** Resolves to the reason if the machine cannot load it. */
+  /** Resolves to the error if the restore fails, and to undefined otherwise. */
   readonly failure: Promise<unknown>;
 }
 
-/** Loads the log, and the newest snapshot into the machine. */
+/** Loads the log, and restores the state machine from the latest snapshot. */
 export async function loadInto(
   machine: StateMachine,
   store: RaftStore,
   format = plainFormat,
 ): Promise<Loaded> {
   for (let attempt = 1; ; attempt++) {
-    // The machine may load a snapshot while the log is read.
+    // Start restoring the snapshot while the log is still being read, to shorten startup.
     const begun: Restore[] = [];
     const loaded = await store.load((snapshot) => void begun.push(begin(machine, snapshot)));
     const { snapshot: meta } = loaded;
     const [early] = begun;
     let failure = await early?.failure;
     if (meta === undefined) {
-      // The log does not lead on from the snapshot that the machine has loaded.
+      // It turned out that there is no usable snapshot. If one was already restored while the log
+      // was being read, undo that by resetting the state machine to its empty state.
       if (early !== undefined) await machine.restore(emptySnapshot(format));
       return loaded;
     }
@@ -31,7 +32,7 @@ export async function loadInto(
       failure = await begin(machine, { meta, data: await store.openSnapshot(meta) }).failure;
     }
     if (failure === undefined) return loaded;
-    // The store may have removed what turned out to be damaged. Then it has an older snapshot.
+    // Retry once: the store may have removed the corrupt snapshot, leaving an older one.
     if (attempt > 1) throw failure;
   }
 }
@@ -45,7 +46,7 @@ function begin(machine: StateMachine, snapshot: Snapshot): Restore {
   return { meta: snapshot.meta, failure };
 }
 
-/** The state before the first entry. */
+/** Returns a snapshot of the initial state, before any entry. */
 function emptySnapshot({ emptySnapshot: content }: StateFormat): Snapshot {
   const index = 0 as Index;
   return {

@@ -22,9 +22,10 @@ import { nameSuccessor } from './transfer.ts';
 import type { Configuration, Index, Server, ServerId } from './types.ts';
 
 /**
- * Handles a request for a membership change. There is only one change at a time, and each affects one server (Raft
- * dissertation, section 4.1). A change has to wait until the first entry of this term is committed. Before that, other
- * servers may still use an unfinished change of an earlier leader.
+ * Handles a membership change request. Only one change runs at a time, and each affects a single
+ * server (Raft dissertation, section 4.1). A change must wait until this term's first entry is
+ * committed, because until then other servers may still be using an earlier leader's uncommitted
+ * configuration.
  */
 export function onChange(core: Core, ticket: Ticket, change: Change): void {
   const why = refusal(core, change);
@@ -45,7 +46,8 @@ export function onChange(core: Core, ticket: Ticket, change: Change): void {
     index,
   };
   core.state.change = pending;
-  // Send heartbeats now. The answers show whether the remaining voters can commit.
+  // If it is not yet known whether the voters that remain after the change could form a quorum,
+  // send heartbeats now. Their responses will show which voters are alive.
   const { verdict } = remainingVoters(core, core.state, pending);
   if (verdict === 'unclear') core.state.beatAt = core.now;
 }
@@ -58,7 +60,10 @@ function refusal(core: Core, change: Change): ErrorName | undefined {
   return flaw(core, change);
 }
 
-/** Why the change is not possible with the present members; undefined if it is possible. */
+/**
+ * Returns the reason why the change is invalid for the current membership, or undefined if it is
+ * valid.
+ */
 function flaw(core: Core, change: Change): ErrorName | undefined {
   const member = findServer(core, change.id);
   switch (change.kind) {
@@ -78,14 +83,19 @@ function flaw(core: Core, change: Change): ErrorName | undefined {
     case 'replace':
       if (member === undefined) return 'badServerId';
       if (findServer(core, change.by) !== undefined) return 'duplicateServerId';
-      // Witnesses may be the only voters for a while: their leader promotes the new server.
+      // Reject the replacement only if it would leave no voter at all. Unlike a removal, it may
+      // temporarily leave only witnesses (voters that serve no clients), because a witness can act
+      // as leader and promote the new server.
       return member.role === 'voter' && voters(core).length === 1 ? 'lastVoter' : undefined;
     case 'move':
       return member === undefined ? 'badServerId' : undefined;
   }
 }
 
-/** Witnesses alone could elect a leader, but no leader that serves clients. */
+/**
+ * Returns whether `server` must remain a voter, because it is the only voter, or the only one that
+ * is not a witness. Witnesses alone could elect a leader, but a witness does not serve clients.
+ */
 function isLastVoter(core: Core, server: Server): boolean {
   if (server.role !== 'voter') return false;
   const others = voters(core).filter(({ id }) => id !== server.id);
@@ -93,7 +103,7 @@ function isLastVoter(core: Core, server: Server): boolean {
   return others.every(({ id }) => isWitness(core, id));
 }
 
-/** Continues the unfinished change as far as possible. */
+/** Advances the pending change as far as possible. */
 export function advanceChange(core: Core, leader: Leader): void {
   const pending = leader.change;
   if (pending === undefined || leader.transfer !== undefined) return;
@@ -105,7 +115,10 @@ export function advanceChange(core: Core, leader: Leader): void {
   }
 }
 
-/** Whether a new server can read the entries that it gets. It gets the newest snapshot, and what is behind it. */
+/**
+ * Returns whether a new server can decode everything that it will receive: the latest snapshot and
+ * the entries after it.
+ */
 function isReadable({ log }: Core, change: Change): boolean {
   const isNew = change.kind === 'add' || change.kind === 'replace';
   return !isNew || change.knowsExtensions === true || log.lastExtensionIndex <= log.snapshotIndex;
@@ -140,14 +153,16 @@ function start(core: Core, leader: Leader, pending: PendingChange): void {
   pending.round = 1;
   pending.roundAt = core.now;
   progress.heardAt = core.now;
-  // Send a heartbeat now, because a spare has not got any messages. Its answer says which entries it needs.
+  // Send a heartbeat now. If the server being promoted is a spare, it has received no messages so
+  // far, and its response will reveal which entries it needs.
   leader.beatAt = core.now;
 }
 
 /**
- * Sends entries to the server that is to become a voter, in rounds. A round is complete when the server has all entries
- * that existed at its start. When a round takes less than an election timeout, the server is close enough to become a
- * voter: it will not delay commits for longer than an election does (Raft dissertation, section 4.2.1).
+ * Catches up the server being promoted to voter, in rounds. A round ends when the server has every
+ * entry that existed when the round began. Once a round takes less than an election timeout, the
+ * server is close enough to be promoted: it will not delay commits any longer than an election
+ * would (Raft dissertation, section 4.2.1).
  */
 function catchUp(core: Core, leader: Leader, pending: PendingChange): void {
   const { options } = core;
@@ -187,7 +202,10 @@ function refuse(
   core.outbox.refuse(pending.ticket, why, detail);
 }
 
-/** Writes the new configuration into the log. It is valid from now on, before it is committed (Raft paper, section 6). */
+/**
+ * Appends the new configuration to the log. It takes effect immediately, before it is committed
+ * (Raft paper, section 6).
+ */
 function append(core: Core, leader: Leader, pending: PendingChange): void {
   const server = findServer(core, pending.change.id);
   const data = encodeConfiguration(changed({ servers: servers(core) }, pending.change));
@@ -205,13 +223,16 @@ function append(core: Core, leader: Leader, pending: PendingChange): void {
   trackMembers(core, leader);
 }
 
-/** Whether `server` got entries before the change, and gets none after it. */
+/** Returns whether the change stops replication to `server`. */
 function isLeaving(core: Core, server: Server): boolean {
   const now = findServer(core, server.id);
   return server.role !== 'spare' && (now === undefined || now.role === 'spare');
 }
 
-/** Stops sending entries to a server that has left, when it knows of the change or after one election timeout. */
+/**
+ * Stops replicating to a departed server once it has learned of the change, or after one election
+ * timeout.
+ */
 export function advanceParting(core: Core, leader: Leader): void {
   const { parting } = leader;
   if (parting === undefined) return;
@@ -223,7 +244,7 @@ export function advanceParting(core: Core, leader: Leader): void {
   trackMembers(core, leader);
 }
 
-/** The configuration after the change. */
+/** Returns the configuration that results from the change. */
 function changed({ servers: all }: Configuration, change: Change): Configuration {
   switch (change.kind) {
     case 'add':
@@ -239,7 +260,11 @@ function changed({ servers: all }: Configuration, change: Change): Configuration
   }
 }
 
-/** Several members may have exchanged their addresses. No two members may have the same one at any time. */
+/**
+ * Returns the member list with the address of server `id` changed to `address`. No two members may
+ * ever share an address, so if another member is listed at `address` (the two may have swapped), it
+ * is given the old address of server `id`.
+ */
 function moved(all: readonly Server[], id: ServerId, address: string): Server[] {
   const former = all.find((server) => server.id === id)?.address ?? address;
   const exchanged = all.map((server) =>
@@ -253,14 +278,18 @@ function withChanged(all: readonly Server[], id: ServerId, fields: Partial<Serve
 }
 
 /**
- * Whether this leader has to step down because it is no voter any more. It "steps down (returns to follower state) once
- * it has committed" the entry with that change (Raft paper, section 6).
+ * Returns whether this leader must step down because it is no longer a voter. It "steps down
+ * (returns to follower state) once it has committed" the entry with that change (Raft paper,
+ * section 6).
  */
 export function isDeposed(core: Core): boolean {
   return !isVoter(core) && core.appliedIndex >= core.log.configuration.index;
 }
 
-/** Makes the leader step down. The other servers must have been told before that the change is committed. */
+/**
+ * Makes a leader that is no longer a voter step down, after choosing a successor. The other servers
+ * must already have been told that the membership change is committed.
+ */
 export function depose(core: Core, leader: Leader): void {
   nameSuccessor(core, leader);
   becomeFollower(core, currentTerm(core), undefined);

@@ -10,7 +10,7 @@ import type { Snapshot, Term } from './types.ts';
 
 export type { AppendEntries, AppendEntriesResult, RequestVote, RequestVoteResult, TimeoutNow };
 
-/** A message between servers, as Raft sees it. Only InstallSnapshot is different on the network. */
+/** A peer message as Raft sees it. Only InstallSnapshot has a different form on the wire. */
 export type PeerMessage =
   | RequestVote
   | RequestVoteResult
@@ -19,7 +19,10 @@ export type PeerMessage =
   | InstallSnapshot
   | TimeoutNow;
 
-/** Whether Raft gets this message as it is. The others are about the bytes of snapshots. */
+/**
+ * Returns whether this message is passed to Raft unchanged. All others belong to snapshot
+ * transfers.
+ */
 export function isForRaft(item: PeerItem): item is Exclude<PeerMessage, InstallSnapshot> {
   return item.kind in forRaft;
 }
@@ -32,7 +35,10 @@ const forRaft: { readonly [kind in Exclude<PeerMessage, InstallSnapshot>['kind']
   timeoutNow: true,
 };
 
-/** A snapshot of the leader. Raft gets this message when the whole snapshot has arrived and is in a temporary file. */
+/**
+ * A snapshot from the leader. This message is delivered to Raft once the whole snapshot has been
+ * received into a temporary file.
+ */
 export interface InstallSnapshot {
   readonly kind: 'installSnapshot';
   readonly term: Term;

@@ -1,84 +1,126 @@
 import type { EntryName, ServerId, Term } from './types.ts';
 
 /**
- * Shorter times for quick failover. A leader that has them uses them at once and announces it. A
- * follower uses them only toward such a leader (timing.ts). All servers must have the same values.
+ * Shorter timeouts for fast failover. A leader that is configured with them uses them immediately
+ * and announces this to its followers. A follower uses them only after such an announcement (see
+ * timing.ts). All servers must use the same values.
  */
 export interface QuickTiming {
-  /** The election timeout on a healthy network. It grows up to `RaftOptions.electionTimeoutMs`. */
+  /**
+   * The election timeout on a healthy network. It can grow up to `RaftOptions.electionTimeoutMs`.
+   */
   readonly electionTimeoutMs: number;
-  /** Replaces `RaftOptions.promiseMs`, and must not be longer. */
+  /**
+   * Replaces `RaftOptions.promiseMs`, the minimum time for which a server withholds its vote after
+   * hearing from the leader. It must not exceed that value.
+   */
   readonly promiseMs: number;
   readonly heartbeatMs: number;
 }
 
-/** The settings of Raft. */
 export interface RaftOptions {
   readonly id: ServerId;
-  /** This server votes and keeps the log, but leads only until it can hand over to a voter that is no witness (transfer.ts). */
+  /**
+   * A witness votes and stores the log, but only leads until it can transfer leadership to a voter
+   * that is not a witness (see transfer.ts).
+   */
   readonly isWitness: boolean;
-  /** An entry that was committed before this start. It only serves to notice a contradiction (contradiction.ts). */
+  /**
+   * An entry known to have been committed before this restart. It is used only to detect a diverged
+   * history (see contradiction.ts).
+   */
   readonly committedBefore?: EntryName | undefined;
   /**
-   * This server has given up its log for that of the leader of this term. It may have helped to commit the entries that both logs share, and
-   * every log that has an entry of this term or a later one has them. So it helps no other log to win an election.
+   * Set if this server has discarded its own log because it conflicted with a leader's. The value
+   * is that leader's term. This server may have helped to commit entries that both logs contained,
+   * so it must not help elect a candidate that lacks them. It therefore votes only for candidates
+   * whose last entry is from this term or a later one, since any such log contains those entries.
    */
   readonly leastLastTerm?: Term | undefined;
   /**
-   * The election timeout: an election starts at the earliest when the leader has been silent for this time. The exact
-   * time is random, between one and two election timeouts. Only when the connection from the leader has broken, it is
-   * shorter (`suspectLeader` in election.ts).
+   * The minimum time without a message from the leader before an election starts. The actual delay
+   * is randomized between one and two election timeouts. It is shorter only if the connection from
+   * the leader breaks (see `suspectLeader` in election.ts).
    */
   readonly electionTimeoutMs: number;
   /**
-   * For at least this time after it has heard the leader, a server votes for no other server. The lease of the leader relies on this promise,
-   * so the lease is as long. As long as the connection from the leader exists, the promise takes a whole election timeout.
+   * The minimum time for which a server refuses to vote for other candidates after hearing from the
+   * leader. The leader's lease relies on this guarantee, so this option also determines the length
+   * of the lease. While the leader stays connected, the server withholds its vote for a full
+   * election timeout.
    */
   readonly promiseMs: number;
   /** How often an idle leader sends a message to each follower. */
   readonly heartbeatMs: number;
-  /** Without it, the three times above always apply. */
+  /**
+   * Shorter timeouts for fast failover. If omitted, `electionTimeoutMs`, `promiseMs` and
+   * `heartbeatMs` always apply.
+   */
   readonly quick?: QuickTiming | undefined;
-  /** A follower that commits do not wait for gets entries this often, unless commits stall (batching.ts). 0: all followers get each entry at once. */
+  /**
+   * The interval at which the leader sends batches of entries to a follower that is not needed for
+   * a quorum. Batches are sent sooner if commits stall (see batching.ts). 0 disables batching.
+   */
   readonly batchIntervalMs: number;
-  /** How often a server that has started asks whether another one leads (inquiry.ts). Infinity: never. */
+  /**
+   * The interval at which a restarted server polls the voters to find out whether there is a leader
+   * (see inquiry.ts). Infinity disables polling.
+   */
   readonly inquiryMs: number;
-  /** How much the clocks of two servers can differ after `promiseMs`. Each lease is shorter by this time. */
+  /**
+   * The maximum clock drift between two servers over `promiseMs`. Every lease is shortened by this
+   * margin.
+   */
   readonly leaseMarginMs: number;
-  /** Take a snapshot when this number of entries has been applied since the last one. */
+  /** A snapshot is taken once this many entries have been applied since the last one. */
   readonly snapshotThreshold: number;
-  /** Take a snapshot earlier when the entries since the last one have this size. */
+  /**
+   * A snapshot is also taken once the entries since the last one total this many bytes, even if
+   * there are fewer than `snapshotThreshold` of them.
+   */
   readonly snapshotThresholdBytes: number;
-  /** How many entries before a snapshot stay in memory. They are for followers that are only a little behind. */
+  /**
+   * The number of entries that stay in the log even though a snapshot covers them, so that a
+   * follower that is only slightly behind does not need the snapshot.
+   */
   readonly snapshotTrailing: number;
-  /** The most data that these entries may have. */
+  /**
+   * The maximum total size of the entries that are retained after a snapshot (see
+   * `snapshotTrailing`).
+   */
   readonly snapshotTrailingBytes: number;
-  /** Beyond that, the leader keeps at most this much of the log for a follower that catches up after a snapshot. */
+  /**
+   * After sending a snapshot to a follower, the leader postpones compacting the entries that the
+   * follower still needs. This is the maximum number of log bytes that it retains for that purpose.
+   */
   readonly catchUpBytes: number;
   /**
-   * Entries that are on the disk and applied leave the memory, the oldest first, when the log in memory has more data than this. A
-   * follower that needs one gets it from the disk.
+   * When the in-memory log exceeds this size, entries that are both durable and applied are
+   * evicted, oldest first. They are read back from disk if a follower needs them.
    */
   readonly logMemoryBytes: number;
-  /** How long the leader waits for an answer to a snapshot, after it has sent the whole snapshot. */
+  /** How long the leader waits for a response after it has finished sending a snapshot. */
   readonly snapshotTimeoutMs: number;
-  /** The most data in one AppendEntries. A larger entry gets its own message. */
+  /** The maximum payload of one AppendEntries. A larger entry is sent in a message of its own. */
   readonly maxMessageBytes: number;
-  /** The most entries in one AppendEntries. */
+  /** The maximum number of entries in one AppendEntries. */
   readonly maxMessageEntries: number;
-  /** How many messages with entries the leader sends to a follower before it has to wait for an answer. */
+  /** The maximum number of unacknowledged messages with entries per follower. */
   readonly maxInflightMessages: number;
-  /** How much data it sends before it has to wait. */
+  /** The maximum number of unacknowledged bytes per follower. */
   readonly maxInflightBytes: number;
-  /** A server that is to become a voter has to catch up within this number of rounds (`catchUp` in membership.ts). */
+  /**
+   * The number of rounds within which a server must catch up to be promoted to voter (see `catchUp`
+   * in membership.ts).
+   */
   readonly maxCatchUpRounds: number;
-  /** How long one of these rounds may take. */
+  /** The time limit for one catch-up round. */
   readonly maxCatchUpRoundMs: number;
 }
 
 /**
- * Adds the default values for options that are not given. C servers have the same defaults, as far as they have these
- * options.
+ * Fills in defaults for missing options. Where C dqlite has an equivalent option, the default is
+ * the same as there.
  */
 export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions>): RaftOptions {
   const electionTimeoutMs = given.electionTimeoutMs ?? 3000;

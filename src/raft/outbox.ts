@@ -32,7 +32,7 @@ export class Outbox {
   #readEntries: EntriesWanted[] = [];
   #ignored: Ignored | undefined;
 
-  /** The number that the write of this event will have, if there is one. */
+  /** The sequence number that this event's write will have, if there is one. */
   get nextWrite(): number {
     return this.#lastWrite + 1;
   }
@@ -49,7 +49,7 @@ export class Outbox {
     this.#append.push(entry);
   }
 
-  /** Installs a snapshot of the leader, on the disk and in the state machine. */
+  /** Installs a snapshot from the leader, both on disk and in the state machine. */
   install(snapshot: Snapshot): void {
     this.#snapshot = snapshot;
   }
@@ -58,17 +58,24 @@ export class Outbox {
     this.#discard = snapshot;
   }
 
-  /** Sends a message at once. It must stay true even if this server crashes now. */
+  /**
+   * Sends a message without waiting for any disk write. Use it only for messages that would remain
+   * valid if this server crashed and lost its pending writes.
+   */
   send(to: Outbound['to'], message: PeerMessage): void {
     this.#send.push({ to, message });
   }
 
-  /** Sends a message when the term, the vote and the entries of this event are on the disk. */
+  /** Sends a message once this event's term, vote and entries are durable. */
   sendDurably(to: Outbound['to'], message: PeerMessage): void {
     this.#then.push({ to, message });
   }
 
-  /** @param rest see `Applied` */
+  /**
+   * Queues a committed entry for the state machine.
+   * @param rest where the remainder of the command is in the on-disk log, if `entry` holds only its
+   * beginning
+   */
   apply(entry: Entry, ticket: Ticket | undefined, rest?: RestInLog): void {
     this.#apply.push(rest === undefined ? { entry, ticket } : { entry, ticket, rest });
   }
@@ -86,14 +93,17 @@ export class Outbox {
     this.#takeSnapshot = meta;
   }
 
-  /** Sends a snapshot to a follower. Returns false if this event already sends one to another follower. */
+  /**
+   * Sends a snapshot to a follower. Returns false if this event is already sending one to another
+   * follower.
+   */
   shipSnapshot(to: Server, term: Term, meta: SnapshotMeta): boolean {
     if (this.#shipSnapshot !== undefined) return false;
     this.#shipSnapshot = { to, term, meta };
     return true;
   }
 
-  /** Asks for entries that are only on the disk. */
+  /** Requests entries that are only on disk. */
   readEntries(wanted: EntriesWanted): void {
     this.#readEntries.push(wanted);
   }
@@ -102,7 +112,7 @@ export class Outbox {
     this.#ignored = { from, why };
   }
 
-  /** Whether this event changes anything on the disk. */
+  /** Whether this event changes anything on disk. */
   get writes(): boolean {
     return (
       this.#vote !== undefined ||
@@ -113,9 +123,9 @@ export class Outbox {
   }
 
   /**
-   * Returns the effects of the event, and starts with an empty outbox for the next one. `durableWrite` is the newest
-   * write that is on the disk. If a vote or a term is still being written, answers must wait for it: they get a write
-   * without changes, which comes after it.
+   * Returns the event's effects and empties the outbox for the next one. `durableWrite` is the
+   * latest write known to be durable. If a vote or term is still being written, responses must wait
+   * for it, so they are attached to an empty write that is ordered after it.
    */
   take(transition: Transition | undefined, durableWrite: number): Effects {
     const waitsForVote = this.#then.length > 0 && this.#lastVoteWrite > durableWrite;
@@ -150,7 +160,7 @@ export class Outbox {
     return effects;
   }
 
-  /** Makes new arrays, because the effects now own the old ones. */
+  /** Allocates new arrays, because the returned effects now own the old ones. */
   #clear(): void {
     this.#vote = undefined;
     this.#snapshot = undefined;

@@ -12,94 +12,123 @@ import type {
   Vote,
 } from './types.ts';
 
-/** The content of a data directory. `entries` have no gaps, also not between the snapshot and the first entry. */
+/**
+ * The Raft state loaded from a data directory. `entries` is contiguous, and there is no gap between
+ * the snapshot and the first entry.
+ */
 export interface Loaded {
   readonly vote: Vote;
   readonly snapshot: SnapshotMeta | undefined;
   readonly entries: readonly Entry[];
-  /** The entries before them, if the log is too long for the memory. Changes of the configuration are whole. */
+  /**
+   * The entries that precede `entries`, if the log does not fit in memory. Configuration changes
+   * are always loaded in full.
+   */
   readonly older?: readonly (Entry | ReleasedEntry)[] | undefined;
 }
 
-/** The free space on the disk of a store. */
+/** Monitors the free space on a store's disk. */
 export interface DiskSpace {
-  /** The disk is almost full. The rest is reserved for writes that have started, and for elections. */
+  /**
+   * Whether the disk is almost full. The remaining space is reserved for in-flight writes and for
+   * elections.
+   */
   readonly lacking: boolean;
-  /** Calls `listener` each time when `lacking` has changed. */
+  /** Calls `listener` whenever `lacking` changes. */
   onChange(listener: () => void): void;
-  /** From now on writes fail that find no space, instead of waiting for it. Called when the process ends. */
+  /** Makes writes fail on a full disk instead of waiting for space. Called at shutdown. */
   giveUp(): void;
 }
 
-/** A place on the disk of this server that has pages of databases. They may be old or damaged: use them only after a comparison. */
+/**
+ * A local on-disk source of database pages. The pages may be stale or corrupt, so they must be
+ * verified before use.
+ */
 export interface OwnPages {
-  /** The pages with these numbers, each undefined if it is not there or cannot be read. */
+  /** Reads the given pages. An element is undefined if its page is missing or unreadable. */
   read(database: string, numbers: readonly number[]): Promise<readonly (Uint8Array | undefined)[]>;
 }
 
-/** The content of a snapshot that arrives. A function gets the places where this server has pages already, the best one first. */
+/**
+ * The contents of an incoming snapshot, as a stream of bytes or as a function that returns one. The
+ * function is given the places where this server already has pages on disk, best source first, so
+ * that it can reuse those pages instead of downloading them.
+ */
 export type ArrivingContent =
   AsyncIterable<Uint8Array> | ((own: readonly OwnPages[]) => AsyncIterable<Uint8Array>);
 
-/** A snapshot of the state machine of this server. */
+/** A snapshot of the local state machine. */
 export interface OwnSnapshot extends Snapshot {
-  /** A follower still needs the log from this entry on. The store keeps it unless the disk gets full. */
+  /**
+   * The oldest entry that a follower still needs. The store retains the log from there on unless
+   * the disk fills up.
+   */
   readonly neededFrom?: Index | undefined;
 }
 
-/** Stores the log, the vote and the snapshots on a disk. */
+/** Persists the log, the vote and the snapshots. */
 export interface RaftStore {
   /**
-   * Call it before the first write. When the snapshot turns out to be damaged, call it again: there may be an older one.
-   * @param onSnapshot gets the snapshot that the result will most probably have, before the log is read. Release its data.
+   * Loads the vote, the latest snapshot's metadata and the log. Must be called before the first
+   * write. If the snapshot turns out to be corrupt, call it again, since there may be an older one.
+   * @param onSnapshot called before the log is read, with the snapshot that `load` will most likely
+   * return, so that restoring it can start early. The callback must release the snapshot's data.
    */
   load(onSnapshot?: (snapshot: Snapshot) => void): Promise<Loaded>;
   /**
-   * Makes a write durable. Writes are carried out in the order of the calls, and several may share one sync of the
-   * disk. If the disk is full, the write waits for space. Rejects only when the disk has failed; the process must end
-   * then.
+   * Makes a write durable. Writes are executed in call order, and several may share one fsync. If
+   * the disk is full, the write waits for space. Rejects only on a disk failure, after which the
+   * process must exit.
    */
   persist(write: Persist): Promise<void>;
-  /** Undefined if the store never runs out of space. */
+  /**
+   * The monitor for this store's free disk space. Undefined if the store never runs out of space.
+   */
   readonly space?: DiskSpace;
   /**
-   * Writes a snapshot of the state machine, and removes old files of the log. `persist` can be called meanwhile. Resolves to the
-   * number of bytes that it had to write: after a large one, the next snapshot can wait.
+   * Writes a snapshot of the state machine and removes obsolete log files. `persist` may be called
+   * concurrently. Resolves to the number of bytes written, so that the next snapshot can be
+   * deferred after a large one.
    */
   writeSnapshot(snapshot: OwnSnapshot): Promise<number>;
   /**
-   * Reads entries that are on the disk, from `from` on, until it has `bytes` of data or the log ends. There may be more than `bytes`, or
-   * fewer than the log has. None: the disk does not have the entry `from` any more.
+   * Reads entries from disk, starting at `from`, until it has `bytes` of data or reaches the end of
+   * the log. The result may exceed `bytes`, or stop short of the end of the log. It is empty if
+   * entry `from` is no longer on disk.
    */
   readEntries(from: Index, bytes: number): Promise<readonly Entry[]>;
-  /** Opens the newest snapshot on the disk for reading. The caller must release it. */
+  /** Opens the latest snapshot on disk for reading. The caller must release it. */
   openSnapshot(meta: SnapshotMeta): Promise<SnapshotData>;
   /**
-   * Stores a snapshot that arrives from the leader in a temporary file. To use this snapshot, pass it to `persist`.
-   * Otherwise release it, which removes the file. If `content` is a function and fails, what has arrived stays on the disk for the
-   * next attempt.
+   * Stores an incoming snapshot from the leader in a temporary file. Pass the result to `persist`
+   * to install it, or release it to delete the file. If `content` is a function and it fails, the
+   * data received so far stays on disk for the next attempt.
    */
   receiveSnapshot(meta: SnapshotMeta, content: ArrivingContent): Promise<Snapshot>;
   close(): Promise<void>;
 }
 
 /**
- * Sends messages to the other servers. Messages may be lost and may arrive in another order, but must never arrive
- * twice: the leader counts the answers of C servers, which have no number (progress.ts).
+ * Sends messages to other servers. Messages may be lost or reordered, but must never be duplicated.
+ * Responses from C dqlite servers do not say which message they answer, so the leader works that
+ * out by counting them (see progress.ts), and a duplicate would corrupt the count.
  */
 export interface Transport {
-  /** Sends a message. It may wait until the end of the turn, so that all messages of one turn are sent together. */
+  /**
+   * Sends a message. It may be buffered until the end of the event loop turn, so that the turn's
+   * messages go out together.
+   */
   send(outbound: Outbound): void;
-  /** Sends all waiting messages now. */
+  /** Sends all buffered messages now. */
   flush(): void;
-  /** Sends a snapshot. Resolves to false if the connection broke before its end. */
+  /** Sends a snapshot. Resolves to false if the connection broke partway through. */
   sendSnapshot(to: Server, term: Term, snapshot: Snapshot): Promise<boolean>;
 }
 
-/** The events of the network. The event types with the same names in events.ts say what they mean. */
+/** Network events. See the event types of the same names in events.ts. */
 export interface TransportEvents {
   received(from: Sender, message: PeerMessage): void;
-  /** Called after all messages of the broken connection were received. */
+  /** Called after all messages from the broken connection have been delivered. */
   disconnected(peer: Sender['id']): void;
   unreachable(peer: Sender['id']): void;
   messageArriving(peer: Sender['id']): void;
@@ -108,27 +137,31 @@ export interface TransportEvents {
 }
 
 /**
- * Applies committed entries to the databases. src/replica implements it. Calls are carried out in order. They return no
- * outcome, because the state machine may run on another thread.
+ * Applies committed entries to the databases. Implemented in src/replica. Calls are executed in
+ * order and return no outcome, because the state machine may run on another thread.
  */
 export interface StateMachine {
   /**
-   * Applies committed entries. An entry with a ticket is a proposal of this server, which knows it already: its `data`
-   * may be empty.
+   * Applies committed entries. An entry with a ticket was proposed by this server, which already
+   * has its contents, so its `data` may be empty.
    */
   apply(entries: readonly Applied[]): void;
   /**
-   * Resolves when the entries of the last call have left the memory, as far as they have to: a large transaction goes to the disk while it arrives.
-   * Undefined: others can come at once.
+   * Provides backpressure while a large transaction is being spilled to disk. The returned promise
+   * resolves once enough of the entries from the last `apply` call have been spilled. Returns
+   * undefined if more entries can be applied immediately.
    */
   untilCapacity?(): Promise<void> | undefined;
   /**
-   * Tells the new state of this server in the cluster. When the leadership ends, the outcome of unfinished proposals is
-   * unknown.
+   * Reports this server's new state in the cluster. When leadership is lost, the outcome of pending
+   * proposals is unknown.
    */
   transition(transition: Transition): void;
-  /** Pins the state after the last applied entry until it is released. Must not be called during `restore`. */
+  /**
+   * Pins the state as of the last applied entry until the result is released. Must not be called
+   * during `restore`.
+   */
   takeSnapshot(): SnapshotData | Promise<SnapshotData>;
-  /** Replaces the whole state. Entries that are applied after this call wait until it has resolved. */
+  /** Replaces the entire state. Entries applied after this call are queued until it resolves. */
   restore(snapshot: Snapshot): Promise<void>;
 }

@@ -1,20 +1,21 @@
 import type { Core, Leader } from './core.ts';
 import type { Progress } from './progress.ts';
 
-/** How many servers are a majority of `voters` (Raft paper, section 5.2). */
+/** Returns the quorum size for the given number of voters (Raft paper, section 5.2). */
 export function majority(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
 /**
- * The largest number that a majority of the values has reached. `values` has one value for each voter. Example: if the
- * voters have the entries up to 7, 5 and 3, a majority has the entries up to 5. Returns -Infinity if there are no
- * voters.
+ * Returns the largest value that a quorum has reached, given one value per voter. For example, if
+ * the voters have entries up to 7, 5 and 3, a quorum has the entries up to 5. Returns -Infinity if
+ * there are no voters.
  */
 export function reachedByMajority(values: readonly number[]): number {
   const needed = majority(values.length);
   let largest = Number.NEGATIVE_INFINITY;
-  // This runs for every answer of a follower. Comparing all pairs needs no memory, and is fast for a few servers.
+  // This runs on every follower response. Comparing all pairs avoids allocation and is fast for
+  // small clusters.
   for (const value of values) {
     let reached = 0;
     for (const other of values) if (other >= value) reached++;
@@ -24,9 +25,9 @@ export function reachedByMajority(values: readonly number[]): number {
 }
 
 /**
- * The largest number that a majority of the voters has reached. `reachedBy` gives the number of a follower. `own` is
- * the number of this server, which counts only if it is a voter. `missing` is used for a voter that the leader has no
- * progress of.
+ * Returns the largest value that a quorum of voters has reached. `reachedBy` extracts a follower's
+ * value. `own` is this server's value, which only counts if it is a voter. `missing` is used for
+ * voters that have no `Progress`.
  */
 export function reachedByVoters(
   core: Core,
@@ -34,8 +35,8 @@ export function reachedByVoters(
   reachedBy: (progress: Progress) => number,
   { own, missing }: { readonly own: number; readonly missing: number },
 ): number {
-  // This runs for every answer of a follower, so it uses a loop. An array made with `map` would be slower: V8 has to
-  // convert it when the first number with a fraction is stored.
+  // This runs on every follower response, so it uses a plain loop. An array built with `map` would
+  // be slower, because V8 has to convert it when the first non-integer is stored.
   const values: number[] = [];
   for (const { id, role } of core.log.configuration.configuration.servers) {
     if (role !== 'voter') continue;

@@ -4,12 +4,15 @@ import { firstOf } from './log.ts';
 import type { Progress } from './progress.ts';
 import type { Entry, Index, ServerId } from './types.ts';
 
-/** So much is read from the disk at a time. It fills some messages, so the disk is rarely waited for. */
+/**
+ * The number of bytes of log entries to read from disk at a time. One read yields enough entries
+ * for several AppendEntries messages, so replication rarely has to wait for the disk.
+ */
 const readBytes = 4 << 20;
 
 /**
- * The entries for a follower from `next` on: at most `maxEntries` with at most `maxBytes`, or one that is larger. Undefined: their data
- * is only on the disk.
+ * Returns the entries to send to a follower, starting at `next` and limited to `maxEntries` and
+ * `maxBytes` (a single entry may be larger). Returns undefined if their payloads are only on disk.
  */
 export function entriesFor(
   { log }: Core,
@@ -27,7 +30,9 @@ export function entriesFor(
   return isThere ? firstOf(fromDisk?.entries ?? [], start, maxEntries, maxBytes) : undefined;
 }
 
-/** Has the next entries for a follower read from the disk. They come with the event `entriesRead`. */
+/**
+ * Requests a disk read of a follower's next entries. They are delivered by an `entriesRead` event.
+ */
 export function readFromDisk({ outbox }: Core, to: ServerId, progress: Progress): undefined {
   const { fromDisk, next } = progress;
   const isUnderWay = fromDisk !== undefined && fromDisk.entries === undefined;
@@ -37,7 +42,10 @@ export function readFromDisk({ outbox }: Core, to: ServerId, progress: Progress)
   outbox.readEntries({ to, from: next, bytes: readBytes });
 }
 
-/** An entry for the state machine. Undefined: it is being read. */
+/**
+ * Returns an evicted entry for the state machine, or undefined while it is still being read from
+ * disk.
+ */
 export function entryFromDisk(core: Core, index: Index): Entry | undefined {
   const { fromDisk, options, outbox } = core;
   const entry = fromDisk?.entries?.[index - fromDisk.from];
@@ -49,7 +57,10 @@ export function entryFromDisk(core: Core, index: Index): Entry | undefined {
   return undefined;
 }
 
-/** Keeps entries that were read for a follower, until they are sent, or for the state machine. */
+/**
+ * Caches entries that were read from disk until they are sent to the follower or applied to the
+ * state machine.
+ */
 export function onEntriesRead(core: Core, event: Extract<Event, { type: 'entriesRead' }>): void {
   const { log, options, snapshots, state } = core;
   const { entries, from, to } = event;
@@ -58,11 +69,13 @@ export function onEntriesRead(core: Core, event: Extract<Event, { type: 'entries
     return;
   }
   const progress = state.kind === 'leader' ? state.progress.get(to) : undefined;
-  // An earlier leadership may have asked.
+  // Ignore a read that the follower is not waiting for. It may have been requested during an
+  // earlier leadership.
   if (progress?.fromDisk?.from !== from || progress.fromDisk.entries !== undefined) return;
   progress.fromDisk = { from, entries };
   if (entries.length > 0) return;
-  // The follower gets a snapshot instead.
+  // The entries could not be read, so arrange for the follower to be sent a snapshot instead. If
+  // the latest snapshot covers them, drop them from the log. Otherwise, request a new snapshot.
   if (from <= log.snapshotIndex) log.forgetUpTo(from);
   else if (!snapshots.taking) snapshots.wanted = true;
 }

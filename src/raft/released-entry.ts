@@ -1,39 +1,54 @@
 import type { Entry, EntryName } from './types.ts';
 
-/** Where the log of this server has the rest of the data of an entry. Raft only passes it from the store to the state machine. */
+/**
+ * The location of the rest of an entry's payload in the local log. It is opaque to Raft, which only
+ * passes it from the store to the state machine.
+ */
 export interface RestInLog {
-  /** The closed segment. */
+  /** The log file (a closed segment) that contains the entry. */
   readonly segment: { readonly path: string };
-  /** The batch with the entry. Its checksums tell whether the data is whole. */
+  /**
+   * The file offset and length of the batch of entries that contains this entry. The batch's
+   * checksums are used to verify the data.
+   */
   readonly batchAt: number;
   readonly batchBytes: number;
-  /** Where the rest begins in the file. */
+  /** The file offset at which the rest of the payload starts. */
   readonly restAt: number;
 }
 
-/** The beginning of a command that the state machine can apply while the rest stays on the disk. */
+/**
+ * The beginning of a command, which is enough for the state machine to apply it while the rest
+ * stays on disk.
+ */
 export interface CommandStub {
   readonly head: Buffer;
   readonly rest: RestInLog;
 }
 
-/** An entry whose data is only on the disk. */
+/** An entry whose payload is only on disk. */
 export interface ReleasedEntry extends EntryName {
   readonly data: undefined;
   readonly sizeBytes: number;
-  /** See `StateFormat.isExtension`. */
+  /**
+   * Whether the entry uses a format that some servers cannot decode (see
+   * `StateFormat.isExtension`).
+   */
   readonly isExtension: boolean;
-  /** Only a start finds stubs. */
+  /**
+   * The beginning of the command, if it was kept in memory. This is set only for entries loaded at
+   * startup.
+   */
   readonly stub?: CommandStub | undefined;
 }
 
-/** The same entry without its data. */
+/** Returns a copy of the entry without its payload. */
 export function released(entry: Entry, isExtension: boolean, stub?: CommandStub): ReleasedEntry {
   const { index, term } = entry;
   return { index, term, data: undefined, sizeBytes: entry.data.length, isExtension, stub };
 }
 
-/** The size of the data. */
+/** Returns the payload size, whether or not the payload is in memory. */
 export function sizeOf(entry: Entry | ReleasedEntry): number {
   return entry.data === undefined ? entry.sizeBytes : entry.data.length;
 }

@@ -3,15 +3,19 @@ import type { Change } from './events.ts';
 import { majority } from './quorum.ts';
 import type { Server } from './types.ts';
 
-/** Whether the voters that remain after a change can commit entries. `unclear` means that some of them may still answer. */
+/**
+ * Whether the voters that would remain after a membership change could form a quorum and commit
+ * entries. `unclear` means that too few have responded so far, but others still may.
+ */
 export type Remaining =
   | { readonly verdict: 'enough' | 'unclear' }
   | { readonly verdict: 'tooFew'; readonly detail: string };
 
 /**
- * Checks a change that removes or demotes a voter: a majority of the remaining voters must be ready. A voter is ready
- * if it has answered since the change was requested, and has all entries on its disk that the log had then. The leader
- * waits for answers for one election timeout. Changes with `force` are not checked.
+ * Checks that a quorum of the remaining voters is ready before a voter is removed or demoted. A
+ * voter is ready if it has responded since the change was requested and has durably stored every
+ * entry that existed at that time. The leader waits up to one election timeout for responses.
+ * Changes with `force` skip the check.
  */
 export function remainingVoters(core: Core, leader: Leader, pending: PendingChange): Remaining {
   const { change } = pending;
@@ -54,14 +58,17 @@ function mayAnswer(core: Core, leader: Leader, pending: PendingChange, { id }: S
   return !silent && core.now < after(pending.askedAt, electionTimeoutMs);
 }
 
-/** What the operator can do first: start servers, or wait for the others. */
+/**
+ * Suggests what the operator should do first: start the servers that are down, or let the others
+ * catch up.
+ */
 function advice(leader: Leader, pending: PendingChange, missing: readonly Server[]): string {
   const down = missing.filter(({ id }) => !answered(leader, pending, id));
   if (down.length > 0) return `start ${named(down)} first, or use --force`;
   return `let ${named(missing)} catch up first, or use --force`;
 }
 
-/** `server 2 at HOST:PORT`. */
+/** Formats servers as `server 2 at HOST:PORT`. */
 function named(servers: readonly Server[]): string {
   const names = servers.map(({ id, address }) => `${id} at ${address}`);
   return `server${names.length === 1 ? '' : 's'} ${names.join(' and ')}`;

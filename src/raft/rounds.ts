@@ -3,21 +3,22 @@ import type { Index, Instant } from './types.ts';
 const capacity = 4096;
 
 /**
- * The leader numbers its AppendEntries messages in rounds, and remembers when each round began. When a follower answers
- * a message of a round, this proves that it accepted this leader after the round had begun. Leases and ReadIndex depend
- * on this proof. Only the newest 4096 rounds are remembered; answers to older ones prove nothing.
+ * The leader groups its AppendEntries messages into numbered rounds and records when each round
+ * started. A response to a message proves that the follower accepted this leader after that
+ * message's round began. Leases and ReadIndex rely on this proof. Only the last 4096 rounds are
+ * retained; responses to older ones prove nothing.
  */
 export class Rounds {
   #current = 0;
   readonly #startedAt = new Float64Array(capacity);
   readonly #lastIndex = new Float64Array(capacity);
 
-  /** The newest round; 0 before the first. */
+  /** The current round, or 0 before the first. */
   get current(): number {
     return this.#current;
   }
 
-  /** Begins a round and returns its number. `lastIndex` is the end of the leader's log. */
+  /** Starts a round and returns its number. `lastIndex` is the last index of the leader's log. */
   begin(now: Instant, lastIndex: Index): number {
     this.#current++;
     this.#startedAt[this.#current % capacity] = now;
@@ -25,15 +26,17 @@ export class Rounds {
     return this.#current;
   }
 
-  /** When a round began; undefined if there was no such round, or if it is forgotten. */
+  /**
+   * Returns when a round started, or undefined if the round never existed or is no longer retained.
+   */
   startedAt(round: number): Instant | undefined {
     if (round < 1 || round > this.#current || round <= this.#current - capacity) return undefined;
     return this.#startedAt[round % capacity] as Instant;
   }
 
   /**
-   * The newest round that began before the entry `index` existed. A follower that has this entry got it in that round
-   * or a later one. 0 if no such round is remembered.
+   * Returns the latest round that started before entry `index` existed, or 0 if no such round is
+   * retained. A follower that has the entry must have received it in that round or later.
    */
   newestBefore(index: Index): number {
     let low = Math.max(1, this.#current - capacity + 1);

@@ -3,12 +3,18 @@ import type { Transition } from './events.ts';
 import type { Progress } from './progress.ts';
 import { majority } from './quorum.ts';
 
-/** Whether a follower answers and its disk is not full. C servers never report a full disk. */
+/**
+ * Returns whether a follower is responsive and has free disk space. C servers never report a full
+ * disk.
+ */
 export function isFit({ now, options }: Core, { heardAt, lacksSpace }: Progress): boolean {
   return !lacksSpace && now < after(heardAt, options.electionTimeoutMs);
 }
 
-/** The fields about full disks in a transition. Only needed when a disk is full. */
+/**
+ * Computes the fields of a `Transition` that describe disk space. Only needed while some server's
+ * disk is full.
+ */
 export function spaceIn(
   core: Core,
 ): Pick<Transition, 'lacksSpace' | 'refusesWrites' | 'shouldHandOver'> {

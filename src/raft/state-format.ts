@@ -1,23 +1,32 @@
 import type { Entry } from './types.ts';
 
-/** Answers Raft's questions about commands and snapshots, so that Raft never reads their bytes. */
+/** Describes commands and snapshots to Raft, so that Raft can treat their bytes as opaque. */
 export interface StateFormat {
-  /** The content of a snapshot before the first entry. */
+  /** The snapshot of the initial state, before any entry. */
   readonly emptySnapshot: Uint8Array;
-  /** Some servers cannot read this entry. They can read a snapshot that covers it. */
+  /**
+   * Returns whether this entry uses a newer format that some servers cannot decode. Such servers
+   * can still read a snapshot that covers the entry.
+   */
   isExtension(entry: Entry): boolean;
   createGate(): SnapshotGate;
 }
 
-/** Follows the entries that the state machine gets, and says when a snapshot can hold its state. */
+/**
+ * Observes the entries passed to the state machine, and indicates when its state can be captured in
+ * a snapshot.
+ */
 export interface SnapshotGate {
   readonly isOpen: boolean;
   applied(entry: Entry): void;
-  /** The state machine gets a snapshot. */
+  /** Called when the state machine is restored from a snapshot. */
   restored(): void;
 }
 
-/** Every server reads every entry, and a snapshot can follow each. */
+/**
+ * The trivial format: every server can decode every entry, and a snapshot can be taken after any of
+ * them.
+ */
 export const plainFormat: StateFormat = {
   emptySnapshot: new Uint8Array(),
   isExtension: () => false,

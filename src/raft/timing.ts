@@ -2,24 +2,41 @@ import { maxTimeoutStep } from '../protocol/peer-messages.ts';
 import type { RaftOptions } from './options.ts';
 import type { Instant } from './types.ts';
 
-/** An election takes a few round trips and two fsyncs, so the timeout leaves room for many. */
+/**
+ * The election timeout is raised, if necessary, to this many times the network round-trip time. An
+ * election takes a few round trips and two fsyncs, so this leaves a generous margin.
+ */
 const roundTripsPerTimeout = 10;
-/** A leader that has stalled once may stall for longer the next time. */
+/**
+ * After a live leader has been silent for a while (a stall), the election timeout is raised to this
+ * many times the length of that silence, because the next stall may be longer.
+ */
 const stallsPerTimeout = 3;
-/** After a stall, the longest timeout shrinks back to the shortest within this many of its own lengths. */
+/**
+ * A stall of the leader raises the election timeout, which then decays again. Decaying all the way
+ * from the maximum timeout to the minimum takes this many times the maximum timeout.
+ */
 const timeoutsToRecover = 40;
 
 /**
- * The timeouts of a follower or candidate. They are those of `RaftOptions.quick` only if the newest
- * leader that this server has heard has announced the quick lease. Every other leader may rely on
- * the longer promise, and so may a leader that this server heard before it restarted.
+ * Computes the timeouts of a follower or candidate.
  *
- * Only the time at which this server starts an election adapts. Promises never do, because leases
- * rely on them, and so that one follower's bad experience cannot delay an election by the others.
+ * The shorter timeouts of `RaftOptions.quick` apply only if the most recent leader has announced
+ * that it uses them too. A leader that has not may hold a lease that relies on this server
+ * withholding its vote for the full `RaftOptions.promiseMs`. The longer timeouts therefore also
+ * apply after a restart, when this server cannot know what its last leader announced.
+ *
+ * Only the delay before this server starts an election adapts to network conditions. The time for
+ * which it withholds its vote is fixed, both because leases rely on it and so that one follower's
+ * poor connection cannot delay an election among the others.
  */
 export class Timing {
   readonly #options: RaftOptions;
-  /** The newest `AppendEntries.timeoutStep` of the leader. */
+  /**
+   * The latest `AppendEntries.timeoutStep` received from the leader, which selects this server's
+   * election timeout. 0 means that the leader does not use the quick timeouts, 1 selects the
+   * shortest timeout, and higher steps select longer ones.
+   */
   #step = 0;
   #stall = { timeoutMs: 0, at: 0 };
 
@@ -27,7 +44,11 @@ export class Timing {
     this.#options = options;
   }
 
-  /** Records what the leader has announced. A new leader has announced nothing, which is step 0. */
+  /**
+   * Records which election timeout the leader has told this server to use (see
+   * `AppendEntries.timeoutStep`). When the leader changes, call it with 0 to revert to the standard
+   * timeouts until the new leader announces a step.
+   */
   announce(step: number): void {
     this.#step = step;
   }
@@ -44,26 +65,35 @@ export class Timing {
     return (this.#quick() ?? this.#options).heartbeatMs;
   }
 
-  /** How long this server refuses other candidates after a message, while the leader stays connected. */
+  /**
+   * How long this server refuses to vote for other candidates after each message from the leader,
+   * provided that the connection from the leader has not broken.
+   */
   get connectedPromiseMs(): number {
     return (this.#quick() ?? this.#options).electionTimeoutMs;
   }
 
-  /** The promise that the leader's lease relies on, given the one that it would rely on without quick timing. */
+  /**
+   * Returns how long this server must withhold its vote after hearing from the leader, so that the
+   * leader's lease stays valid. Returns `otherwiseMs` unless the quick timeouts are in effect.
+   */
   leasePromiseMs(otherwiseMs: number): number {
     return this.#quick()?.promiseMs ?? otherwiseMs;
   }
 
-  /** Records that the leader was silent for `gapMs` although it was alive. */
+  /** Records that the leader was silent for `gapMs` despite being alive. */
   noteStall(gapMs: number, now: Instant): void {
     const { electionTimeoutMs: longestMs, quick } = this.#options;
-    // A gap that even the longest timeout would not have covered was an outage.
+    // Ignore a gap that exceeds even the maximum timeout. That was an outage, not a stall.
     if (quick === undefined || gapMs > longestMs) return;
     const timeoutMs = Math.min(stallsPerTimeout * gapMs, longestMs);
     if (timeoutMs > this.electionTimeoutMs(now)) this.#stall = { timeoutMs, at: now };
   }
 
-  /** The shortest silence of the leader after which this server starts an election. */
+  /**
+   * Returns the minimum time without a message from the leader before this server starts an
+   * election.
+   */
   electionTimeoutMs(now: Instant): number {
     const longestMs = this.#options.electionTimeoutMs;
     const shortestMs = this.#quick()?.electionTimeoutMs;
@@ -75,14 +105,19 @@ export class Timing {
   }
 
   /**
-   * How long a follower waits for its leader, for a random `jitter` in [0, 1). With quick timing
-   * the spread is narrow, because pre-votes settle ties (`giveWay` in election.ts).
+   * Returns how long a follower waits for a message from its leader before it starts an election,
+   * given a random `jitter` in [0, 1). With the quick timeouts, the jitter adds at most a quarter
+   * of the timeout. That is enough, because candidates that start simultaneously resolve the tie
+   * during the pre-vote (see `yieldToCandidate` in election.ts).
    */
   silenceMs(jitter: number, now: Instant): number {
     return this.electionTimeoutMs(now) * (1 + (this.isQuick ? jitter / 4 : jitter));
   }
 
-  /** How much longer than the promise a follower waits for a leader that has lost its connection. */
+  /**
+   * Returns the extra time that a follower gives a disconnected leader to reconnect, on top of the
+   * period for which it must withhold its vote.
+   */
   reconnectMs(now: Instant): number {
     const quick = this.#quick();
     if (quick === undefined) return 0;
@@ -90,7 +125,11 @@ export class Timing {
   }
 }
 
-/** The `timeoutStep` that a leader announces to a follower whose answers take `roundTripMs`. */
+/**
+ * Returns the `timeoutStep` that a leader announces to a follower, which selects that follower's
+ * election timeout. It ranges from 1 (the shortest) to `maxTimeoutStep` (the longest) and grows
+ * with the round-trip time. It is 0 if the quick timeouts are not configured.
+ */
 export function timeoutStep({ electionTimeoutMs, quick }: RaftOptions, roundTripMs = 0): number {
   if (quick === undefined) return 0;
   const excessMs = roundTripsPerTimeout * roundTripMs - quick.electionTimeoutMs;
@@ -99,7 +138,7 @@ export function timeoutStep({ electionTimeoutMs, quick }: RaftOptions, roundTrip
   return 1 + Math.ceil(share * (maxTimeoutStep - 1));
 }
 
-/** How often a leader with these options sends heartbeats. */
+/** Returns the heartbeat interval of a leader with these options. */
 export function leaderHeartbeatMs(options: RaftOptions): number {
   return (options.quick ?? options).heartbeatMs;
 }

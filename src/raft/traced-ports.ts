@@ -4,7 +4,10 @@ import { describeDecisions, describeMessage, describeSnapshot, describeWrite } f
 import type { Effects, Event } from './events.ts';
 import type { RaftStore, Transport, TransportEvents } from './ports.ts';
 
-/** Writes each sent message to the trace. Returns `transport` itself when these parts of the trace are off. */
+/**
+ * Wraps `transport` to trace every message and snapshot that it sends. Returns it unchanged if the
+ * `peers` and `snapshots` trace categories are both off.
+ */
 export function tracedTransport(transport: Transport, trace: Trace, clock: Clock): Transport {
   const { peers, snapshots } = trace;
   if (!(peers || snapshots)) return transport;
@@ -27,7 +30,10 @@ export function tracedTransport(transport: Transport, trace: Trace, clock: Clock
   };
 }
 
-/** Writes each received message to the trace. Returns `events` itself when this part of the trace is off. */
+/**
+ * Wraps `events` to trace every message received. Returns it unchanged if the `peers` trace
+ * category is off.
+ */
 export function tracedEvents(events: TransportEvents, { peers }: Trace): TransportEvents {
   if (peers === undefined) return events;
   return {
@@ -49,7 +55,10 @@ export function tracedEvents(events: TransportEvents, { peers }: Trace): Transpo
   };
 }
 
-/** Writes each durable write and each snapshot to the trace. Returns `store` itself when these parts of the trace are off. */
+/**
+ * Wraps `store` to trace every durable write and snapshot. Returns it unchanged if the `disk` and
+ * `snapshots` trace categories are both off.
+ */
 export function tracedStore(store: RaftStore, { disk, snapshots }: Trace, clock: Clock): RaftStore {
   if (!(disk || snapshots)) return store;
   return {
@@ -83,8 +92,8 @@ export function tracedStore(store: RaftStore, { disk, snapshots }: Trace, clock:
 }
 
 /**
- * Writes the decisions of Raft to the trace. Pass the result as `DriverDependencies.onStep`. Undefined when this part of the
- * trace is off.
+ * Returns a `DriverDependencies.onStep` callback that traces Raft's decisions, or undefined if the
+ * `raft` trace category is off.
  */
 export function tracedDecisions({
   raft,

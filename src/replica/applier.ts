@@ -9,20 +9,22 @@ import { OwnEntries, type OwnEntriesDependencies } from './own-entries.ts';
 import { type Completed, RemoteEntries } from './remote-entries.ts';
 import type { Replica } from './replica.ts';
 
-/** The dependencies of `Applier`. */
 export interface ApplierDependencies extends Omit<OwnEntriesDependencies, 'onCompleted'> {
   readonly catalog: Catalog;
   readonly commits: CommitStream;
-  /** Called when an entry cannot be applied. The rest of its batch is left out. */
+  /** Called when an entry cannot be applied. The rest of its batch is skipped. */
   readonly onBadEntry: (reason: string) => void;
 }
 
-/** Applies committed entries in their order, and tells each commit to the stream. */
+/**
+ * Applies committed entries in log order, and reports each committed transaction to the subscribers
+ * of `CommitStream`.
+ */
 export class Applier {
   readonly own: OwnEntries;
   readonly #deps: ApplierDependencies;
   readonly #remote: RemoteEntries;
-  /** The databases that the present batch has changed. */
+  /** The databases changed by the current batch. */
   #touched = new Set<Replica>();
   #index = 0 as Index;
   #term = 0 as Term;
@@ -50,17 +52,21 @@ export class Applier {
     return { index: this.#index, term: this.#term };
   }
 
-  /** A snapshot that ends with this entry has replaced the databases. */
+  /**
+   * Advances the applied position after the databases have been replaced by a snapshot that ends at
+   * this entry.
+   */
   skipTo({ index, term }: EntryName): void {
     this.#index = index;
     this.#term = term;
   }
 
-  /** Returns the databases that have changed. */
+  /** Applies a batch of entries, and returns the databases that changed. */
   apply(entries: readonly Applied[]): ReadonlySet<Replica> {
     const touched = new Set<Replica>();
     this.#touched = touched;
-    // Apply all entries before any waiter is resumed: a waiter may execute SQL and propose at once.
+    // Apply all entries before resuming any client that is waiting for a commit, because a resumed
+    // client may immediately run more SQL and propose a new transaction.
     for (const applied of entries) {
       try {
         this.#applyOne(applied);
@@ -79,14 +85,18 @@ export class Applier {
     return touched;
   }
 
-  /** See `StateMachine.untilCapacity`. */
+  /**
+   * Provides backpressure while a large transaction is being spilled to disk. Returns a promise to
+   * await before applying more entries, or undefined if there is no need to wait.
+   */
   untilCapacity(): Promise<void> | undefined {
     return this.#remote.untilCapacity();
   }
 
   #applyOne(applied: Applied): void {
     const { entry, ticket } = applied;
-    // The leader of the term before cannot complete its transactions any more. All servers see this at the same entry.
+    // A new term has begun, so the previous leader can no longer complete a transaction that it
+    // split across several entries. Every server discards such transactions at this same entry.
     if (entry.term !== this.#term) this.#deps.catalog.dropParts();
     if (entry.type === 'command') {
       if (ticket === undefined) this.#remote.take(applied);

@@ -6,13 +6,15 @@ import { isReserved } from './database-settings.ts';
 import { Replica } from './replica.ts';
 import type { StateMachineLimits } from './state-machine-dependencies.ts';
 
-/** The dependencies of `Catalog`. */
 export interface CatalogDependencies {
   readonly store: PageStore;
   readonly limits: StateMachineLimits;
 }
 
-/** The databases of this server by name: creates them, and removes those that hold nothing. */
+/**
+ * The set of this server's databases, by name. It creates them on demand and removes those that are
+ * empty.
+ */
 export class Catalog {
   readonly #deps: CatalogDependencies;
   #replicas = new Map<string, Replica>();
@@ -25,25 +27,31 @@ export class Catalog {
     return this.#replicas;
   }
 
-  /** The databases that clients and operators see: all but that of the settings. */
+  /**
+   * Returns the databases that are visible to clients and operators, that is, all except the
+   * internal settings database.
+   */
   visible(): ReadonlyMap<string, Replica> {
     return new Map([...this.#replicas].filter(([name, replica]) => !isReserved(name, replica)));
   }
 
-  /** The databases that belong into a snapshot. */
+  /** The databases to include in a snapshot. */
   get replicated(): Database[] {
     const replicas = [...this.#replicas.values()].filter(({ replicated }) => replicated);
     return replicas.map(({ database }) => database);
   }
 
-  /** Whether clients may write to another new database: see `maxDatabases`. */
+  /** Whether clients may create another database without exceeding the `maxDatabases` limit. */
   get mayCreate(): boolean {
     const { maxDatabases } = this.#deps.limits;
     if (this.#replicas.size <= maxDatabases) return true;
     return [...this.visible().values()].filter(({ written }) => written).length < maxDatabases;
   }
 
-  /** The database with this name. Creates it if there is none. @param replicated see `Replica.replicated`, for a new one */
+  /**
+   * Returns the named database, creating it if necessary.
+   * @param replicated the initial value of `Replica.replicated` if the database is created
+   */
   obtain(name: string, replicated: boolean): Replica {
     const known = this.#replicas.get(name);
     if (known !== undefined) return known;
@@ -53,7 +61,10 @@ export class Catalog {
     return replica;
   }
 
-  /** Removes a database that is empty and not in use. Otherwise clients could fill the memory by opening new names. */
+  /**
+   * Removes a database if it is empty and unused. Otherwise clients could exhaust memory just by
+   * opening new names.
+   */
   disposeOf(replica: Replica): void {
     const { database } = replica;
     if (!replica.disposable || this.#replicas.get(database.name) !== replica) return;
@@ -61,12 +72,15 @@ export class Catalog {
     database.close();
   }
 
-  /** Forgets the transactions whose last part will never come. */
+  /**
+   * Discards the transactions that were split across several log entries and whose last entry will
+   * never arrive.
+   */
   dropParts(): void {
     for (const replica of this.#replicas.values()) if (replica.dropParts()) this.disposeOf(replica);
   }
 
-  /** After a restore: removes the databases that are not in the snapshot. */
+  /** Removes the databases that are not in the snapshot that was just restored. */
   replaceBy(restored: ReadonlySet<Database>, index: Index): void {
     const previous = this.#replicas;
     this.#replicas = new Map();
@@ -78,7 +92,9 @@ export class Catalog {
       } else if (database.pinCount === 0) {
         database.close();
       } else {
-        // A DUMP request still reads this database. Delete its content: the old pages are freed when the dump ends.
+        // The database is not in the snapshot, but it cannot be closed yet, because a reader such
+        // as a DUMP request still has a version pinned. Zeroing page 1 deletes its contents, so the
+        // old pages are freed when that reader finishes.
         database.applyRemote([{ number: 1, content: new Uint8Array(pageBytes) }]);
       }
     }

@@ -6,42 +6,59 @@ import type { Version } from '../vfs/versions/version.ts';
 /** A new committed version of a database. */
 export interface Commit {
   readonly database: Database;
-  /** The entry of the log that has completed the version. */
+  /** The index of the log entry that completed the version. */
   readonly index: Index;
-  /** When the leader proposed that entry, in milliseconds since 1970. 0: the entry has no time, as those of C leaders. */
+  /**
+   * When the leader proposed that entry, in milliseconds since the Unix epoch. It is 0 if the entry
+   * has no timestamp, as is the case when the leader runs C dqlite.
+   */
   readonly time: number;
-  /** The committed version during the call. Pin it to read it later. */
+  /** The committed version. It is only valid during the call, unless the subscriber pins it. */
   readonly version: Version;
 }
 
 /**
- * Hears what the log does to the databases, in the order of the log, on leaders and followers alike. The calls come in the middle of a
- * batch of entries: a subscriber may read and pin versions, but must not throw, run the SQL of clients, or propose.
+ * Observes the effects of the log on the databases, in log order, on leaders and followers alike.
+ * The callbacks run in the middle of a batch of entries. A subscriber may read and pin versions,
+ * but must not throw, run client SQL, or propose.
  */
 export interface CommitSubscriber {
   committed?(commit: Commit): void;
-  /** A snapshot that ends with `entry` has replaced all databases. The commits before it are not heard. */
+  /**
+   * Called when a snapshot ending at `entry` has replaced all databases. The commits that it covers
+   * are not reported.
+   */
   replaced?(entry: EntryName): void;
-  /** The databases are as they are on every server after the entry `index`, which is a multiple of `fingerprintStep`. */
+  /**
+   * Called when the databases reflect exactly the entries up to `index`, so that their state can be
+   * compared across servers. It is only called for indexes that are multiples of `fingerprintStep`,
+   * so every server is called at the same ones.
+   */
   reached?(index: Index): void;
   /**
-   * Whether each entry of the database with this name has to be a commit of its own. Otherwise a follower makes one commit of entries that
-   * follow each other. Asked when all earlier commits of other databases are heard.
+   * Returns true if the subscriber needs a separate `committed` call for each transaction in the
+   * named database. Otherwise a follower may merge consecutive transactions and report them as one
+   * commit. By the time this is called, all earlier commits of other databases have been reported.
    */
   needsEachEntry?(name: string): boolean;
   /**
-   * A snapshot or checkpoint of the entry `index` begins, and no start will repeat the commits up to it. The snapshot waits for the result,
-   * which must not reject.
+   * Called just before a snapshot or checkpoint at `index` is taken. Once that is complete, a
+   * restart will no longer replay the commits up to `index`, so this is a subscriber's last chance
+   * to persist what it derived from them. The snapshot waits for the returned promise, which must
+   * not reject.
    */
   beforeSnapshot?(index: Index): Promise<void> | undefined;
 }
 
-/** The commits of all databases of this server, for any number of subscribers. They hear in the order in which they have subscribed. */
+/**
+ * Broadcasts the commits of all databases on this server to any number of subscribers, in
+ * subscription order.
+ */
 export class CommitStream {
-  /** Replaced, not changed: a subscriber may leave during a call. */
+  /** Replaced rather than mutated, because a subscriber may unsubscribe during a callback. */
   #subscribers: readonly CommitSubscriber[] = [];
 
-  /** Returns the function that ends the subscription. */
+  /** Adds a subscriber, and returns a function that unsubscribes it. */
   subscribe(subscriber: CommitSubscriber): () => void {
     this.#subscribers = [...this.#subscribers, subscriber];
     return () => {
@@ -70,5 +87,5 @@ export class CommitStream {
   }
 }
 
-/** The side of the stream that subscribers see. */
+/** The subscribers' view of the stream. */
 export type Commits = Pick<CommitStream, 'subscribe'>;

@@ -3,22 +3,31 @@ import { pageBytes } from '../protocol/commands.ts';
 import type { Catalog } from './catalog.ts';
 import type { StateMachineDependencies } from './state-machine-dependencies.ts';
 
-/** The dependencies of `FullDisks`. */
 export interface FullDisksDependencies
   extends Pick<StateMachineDependencies, 'clock' | 'freeDiskBytes' | 'store'> {
   readonly catalog: Pick<Catalog, 'replicas'>;
 }
 
-/** How many parts may be proposed once the disks are full. They take half of a spare segment. */
+/**
+ * A large transaction is split into several log entries, called parts. Once the disks are full, at
+ * most this many more parts may be proposed. They fill half of a spare log file, which has been
+ * preallocated and so needs no additional disk space.
+ */
 const reservedParts = 8;
 
-/** On full disks, clients are told "outcome unknown" when nothing is committed for this long. */
+/**
+ * While disks are full, waiting clients receive an "outcome unknown" error if nothing commits for
+ * this long.
+ */
 const stalledAfterMs = 3000;
 
 /**
- * Keeps the leader's clients from waiting for disk space. A transaction that cannot fit is refused
- * before it is proposed, and one that is nearly complete finishes in the spare segments. Any other
- * stays proposed, and may commit when there is space again, but its clients stop waiting for it.
+ * Keeps the leader's clients from blocking indefinitely when disks are full:
+ * - A new transaction that cannot fit is rejected before it is proposed.
+ * - A large transaction that is already almost entirely in the log is allowed to finish, using the
+ *   preallocated spare log files.
+ * - Any other transaction stays proposed and may commit once space is freed, but its clients are
+ *   told that the outcome is unknown instead of being kept waiting.
  */
 export class FullDisks {
   readonly #deps: FullDisksDependencies;
@@ -31,7 +40,7 @@ export class FullDisks {
     deps.store.logHasRoomFor = (pages) => this.#hasRoomFor(pages);
   }
 
-  /** Call it after each transition. */
+  /** Must be called after every change in this server's Raft state. */
   changed(): void {
     if (this.#deps.store.refusesWrites) {
       if (this.#timer === undefined) this.#watch();
@@ -42,12 +51,16 @@ export class FullDisks {
     this.#partsLeft = reservedParts;
   }
 
-  /** Call it when a proposal of this server is committed. */
+  /** Must be called when one of this server's proposals is committed. */
   committed(): void {
     this.#hasCommitted = true;
   }
 
-  /** Whether the next part may be proposed. The reserve is only for transactions that can finish. */
+  /**
+   * Returns whether the next part (log entry) of a large transaction may be proposed. When disks
+   * are full, it may only if all `partsLeft` remaining parts of the transaction fit in the reserved
+   * log space. The part is then deducted from that reserve.
+   */
   takePart(partsLeft: number): boolean {
     if (!this.#deps.store.refusesWrites) return true;
     if (partsLeft > this.#partsLeft) return false;

@@ -2,26 +2,38 @@ import type { Term } from '../base/ids.ts';
 import type { Transition } from '../raft/events.ts';
 import type { PageStore } from '../vfs/page-store.ts';
 
-/** Hears when this server may begin or must stop to execute SQL. */
+/** Notified when this server may start executing SQL, or must stop. */
 export interface LeadershipListener {
-  /** This server leads and has applied all entries of earlier leaders: it may execute SQL. */
+  /**
+   * Called when this server is the leader and has applied all entries from earlier leaders, so that
+   * it may execute SQL.
+   */
   leadershipReady?(): void;
-  /** The speculative transactions are dropped, and their waiters have failed. */
+  /**
+   * Called after the uncommitted transactions have been dropped and their waiters have been failed.
+   */
   leadershipLost?(): void;
-  /** This server cannot answer reads as a follower any more: its databases are replaced, or it applies no more entries. */
+  /**
+   * Called when this server can no longer serve follower reads, because its databases are being
+   * replaced or it has stopped applying entries.
+   */
   followingEnded?(): void;
-  /** Raft has reported a transition. Called after the others. */
+  /** Called for every change in this server's Raft state, after any of the other callbacks. */
   transition?(): void;
 }
 
-/** The dependencies of `Leadership`. */
 export interface LeadershipDependencies {
   readonly store: Pick<PageStore, 'leading' | 'refusesWrites' | 'repeatedLog'>;
-  /** Drops the transactions of this server's clients that are not committed, and calls `tell` before databases are removed. */
+  /**
+   * Drops the uncommitted transactions of this server's clients. The implementation must call
+   * `tell`, which notifies the listeners that leadership was lost, before it removes any database.
+   */
   readonly dropUncommitted: (tell: () => void) => void;
 }
 
-/** Whether this server leads, follows, or may do neither, as its databases see it. */
+/**
+ * Tracks whether this server may serve its databases as the leader, as a follower, or not at all.
+ */
 export class Leadership {
   readonly #deps: LeadershipDependencies;
   readonly #listeners = new Set<LeadershipListener>();
@@ -33,13 +45,13 @@ export class Leadership {
     this.#deps = deps;
   }
 
-  /** Returns the function that removes the listener. */
+  /** Adds a listener, and returns a function that removes it. */
   listen(listener: LeadershipListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** The last transition of Raft. Undefined: Raft is still loading its log. */
+  /** The latest Raft transition. Undefined while Raft is still loading its log. */
   get latest(): Transition | undefined {
     return this.#transition;
   }
@@ -66,7 +78,9 @@ export class Leadership {
   }
 
   get leadingTerm(): Term | undefined {
-    // `ready` is not enough: for Raft the entries that wait for a restore are applied already.
+    // While a snapshot is being restored, new entries are buffered instead of applied. Raft
+    // considers them applied and may already report `ready`, but the databases are not up to date,
+    // so this server must not act as the leader yet.
     if (this.#restoring) return undefined;
     return this.#transition?.ready === true ? this.electedTerm : undefined;
   }
@@ -91,7 +105,11 @@ export class Leadership {
     this.#tell('followingEnded');
   }
 
-  /** @param applyHeld applies the entries that came during the restore. This server may have become leader meanwhile. */
+  /**
+   * Call this when a snapshot has been restored. If this server became the leader in the meantime,
+   * the listeners are notified now.
+   * @param applyHeld applies the entries that were buffered during the restore
+   */
   restoreEnds(applyHeld: () => void): void {
     this.#restoring = false;
     applyHeld();

@@ -5,32 +5,46 @@ import type { CapturedPage, SpeculativeTransaction } from '../vfs/files/paged-da
 import { largestEntryPages } from '../vfs/page-store.ts';
 import type { Replica } from './replica.ts';
 
-/** The buffer of a part serves another one when the part is committed. So there are more than parts on their way: see proposals.ts. */
+/**
+ * A large transaction is split into several log entries, called parts. This is the number of
+ * reusable buffers that hold the pages of those parts. A buffer can only be reused once its part is
+ * committed, so there must be more buffers than parts in flight (see proposals.ts).
+ */
 const buffers = 8;
 
 /**
- * Transactions on their way into the log: small ones that follow each other, as one entry, or a large transaction in parts. Parts are encoded
- * one by one, when their turn comes: all of them together would need as much memory as the pages.
+ * Transactions on their way into the log: either consecutive small ones merged into one entry, or a
+ * single large one split into several entries (parts). Parts are encoded on demand, because
+ * encoding them all at once would double the transaction's memory use.
  */
 export class Outgoing {
   readonly replica: Replica;
-  /** The session of each transaction, for the trace. */
+  /** The name of the session that ran each transaction, for use in trace output. */
   readonly sessions: (string | undefined)[];
-  /** How many entries of the log it takes. */
+  /** The number of log entries needed. */
   readonly parts: number;
-  /** How many parts have their place in a batch, and how many entries are committed. */
+  /**
+   * `sent` is the number of this transaction's log entries (parts) that have been queued for Raft
+   * so far. `committed` is the number that Raft has committed.
+   */
   sent = 0;
   committed = 0;
-  /** The oldest one first. */
+  /** The transactions, oldest first. */
   readonly #transactions: [SpeculativeTransaction, ...SpeculativeTransaction[]];
-  /** How many pages the transactions have changed. A page counts once for each of them. */
+  /** The number of changed pages, counting a page once for each transaction that changed it. */
   #changedPages: number;
   readonly #encoded: Uint8Array | undefined;
   #pages: PreparedPages | undefined;
-  /** For pages from the disk. New memory for each part would grow faster than V8 collects it. */
+  /**
+   * Reusable buffers for pages that are read back from disk. If a new one were allocated for each
+   * log entry, they would pile up faster than V8's garbage collector frees them.
+   */
   readonly #buffers: SharedArrayBuffer[] = [];
 
-  /** @param encoded the command, if another thread has made it */
+  /**
+   * @param by the name of the session that ran the transaction, for use in trace output
+   * @param encoded the transaction's log command, if another thread has already encoded it
+   */
   constructor(
     replica: Replica,
     transaction: SpeculativeTransaction,
@@ -50,8 +64,8 @@ export class Outgoing {
   }
 
   /**
-   * Takes the next transaction into the same entry. All servers then have both or none. Returns false if the transaction needs an
-   * entry of its own.
+   * Merges the next transaction into this entry, so that every server applies both or neither.
+   * Returns false if the transaction needs an entry of its own.
    */
   join(next: Outgoing): boolean {
     const changedPages = this.#changedPages + next.#changedPages;
@@ -63,13 +77,17 @@ export class Outgoing {
     return true;
   }
 
-  /** Whether other transactions may be in the same entry. A database that becomes smaller and larger again in one entry would keep old pages. */
+  /**
+   * Returns whether this transaction may share a log entry with others. One that shrinks or deletes
+   * the database may not. If a later transaction in the same entry grew the database again, other
+   * servers would never see the truncation and would keep the old pages.
+   */
   #isShared(): boolean {
     const [{ deletes, shrinks }] = this.#transactions;
     return this.parts === 1 && this.#encoded === undefined && !shrinks && !deletes;
   }
 
-  /** The newest content of each page that the transactions have changed. */
+  /** Returns the latest contents of each page that the transactions changed. */
   #pagesNow(): readonly CapturedPage[] {
     const [first, ...others] = this.#transactions;
     if (others.length === 0) return first.pages;
@@ -80,7 +98,10 @@ export class Outgoing {
     return [...newest.values()];
   }
 
-  /** Whether `nextPart` may be called. If not, its pages are read from the disk, and `onReady` is called when they are here. */
+  /**
+   * Returns whether `nextPart` may be called. If not, the part's pages are being read from disk,
+   * and `onReady` is called once they are loaded.
+   */
   prepare(onReady: () => void): boolean {
     if (this.parts === 1 || this.sent === this.parts) return true;
     this.#pages ??= this.#load(onReady);
@@ -98,7 +119,8 @@ export class Outgoing {
     const { numbers, runs } = this.#transactions[0].runsFrom(from, entryPages, buffer);
     if (!(runs instanceof Promise)) return { numbers, runs };
     const pages: PreparedPages = { numbers, runs: undefined };
-    // When the disk fails, the spill file ends the server.
+    // A failed read needs no handling here, because a disk error on the spill file, from which
+    // these pages are read, already shuts down the server.
     runs.then(
       (read) => {
         pages.runs = read;
@@ -109,7 +131,10 @@ export class Outgoing {
     return pages;
   }
 
-  /** The command of small transactions. */
+  /**
+   * Encodes the small transactions that were merged into this object as the command of a single log
+   * entry.
+   */
   command(allocate: Allocate): Buffer {
     const encoded = this.#encoded;
     if (encoded !== undefined) {
@@ -118,7 +143,7 @@ export class Outgoing {
     return encodeFrames(this.replica.database.name, this.#pagesNow(), allocate);
   }
 
-  /** The next part of a large transaction. */
+  /** Returns the next part of a large transaction. */
   nextPart(): UnencodedPart {
     const number = this.sent++;
     const { name } = this.replica.database;
@@ -132,6 +157,6 @@ export class Outgoing {
 /** The pages of the next part. */
 interface PreparedPages {
   readonly numbers: UnencodedPart['numbers'];
-  /** Undefined: they are being read. */
+  /** Undefined while the pages are being read. */
   runs: UnencodedPart['runs'] | undefined;
 }

@@ -2,22 +2,29 @@ import type { Term } from '../base/ids.ts';
 import type { UnencodedPart } from '../pages/unencoded-part.ts';
 import type { Ticket } from '../raft/events.ts';
 
-/** Takes the commands of the state machine to Raft. */
+/** Submits the state machine's commands to Raft. */
 export interface Proposer {
   /**
-   * Proposes a command of the leadership `term`, and returns its ticket. The outcome is either the state machine's `apply`
-   * with this ticket, or a transition that ends that leadership; both come after the call has returned. Commands are
-   * committed in the order in which they were proposed.
+   * Proposes a command as the leader of `term`, and returns its ticket. The outcome is either a
+   * call to the state machine's `apply` with this ticket, or a transition that ends that
+   * leadership. Neither happens before this call returns. Commands are committed in the order they
+   * were proposed.
    */
   propose(term: Term, command: Buffer | UnencodedPart): Ticket;
-  /** Absent: each proposal leaves by itself, and nothing is gained when a transaction waits for the next batch. */
+  /**
+   * The channel for sending proposals in batches. If undefined, each proposal is sent individually,
+   * so there is nothing to gain from holding a transaction back to batch it.
+   */
   readonly batches?: Batches | undefined;
 }
 
-/** The way to a Raft on another thread, on which proposals travel in batches. */
+/** The channel to a Raft instance on another thread, which carries proposals in batches. */
 export interface Batches {
-  /** Sends the proposals since the last call as one batch. Call it right after proposing them. */
+  /**
+   * Sends all proposals made since the last call as one batch. Call this right after proposing
+   * them.
+   */
   send(): void;
-  /** How many reads this server has answered so far. */
+  /** Returns the number of reads that this server has served so far. */
   reads(): number;
 }

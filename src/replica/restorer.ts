@@ -8,23 +8,27 @@ import type { Catalog } from './catalog.ts';
 import type { Checkpointing } from './checkpointing.ts';
 import type { Leadership } from './leadership.ts';
 
-/** The dependencies of `Restorer`. */
 export interface RestorerDependencies {
   readonly catalog: Catalog;
   readonly checkpointing: Pick<Checkpointing, 'restore'>;
   readonly leadership: Pick<Leadership, 'latest' | 'restoreBegins' | 'restoreEnds'>;
-  /** Applies entries that have waited. */
+  /** Applies the log entries that were buffered while a snapshot was being restored. */
   readonly apply: (entries: readonly Applied[]) => void;
-  /** Called when the databases are those of the snapshot that ends with `entry`. */
+  /** Called once the databases match the snapshot that ends at `entry`. */
   readonly onRestored: (entry: EntryName, databases: ReadonlySet<Database>) => void;
-  /** Called when a snapshot cannot be read that the log cannot do without. */
+  /** Called when a snapshot that the log depends on cannot be read. */
   readonly onBadSnapshot: (reason: string) => void;
 }
 
-/** Replaces the databases by snapshots, one at a time, and keeps the entries that come meanwhile. */
+/**
+ * Restores the databases from snapshots, one at a time, and buffers the entries that arrive in the
+ * meantime.
+ */
 export class Restorer {
   readonly #deps: RestorerDependencies;
-  /** The entries that have arrived while a snapshot is being restored. A newer snapshot begins a new list. */
+  /**
+   * The entries that have arrived during the current restore. A newer snapshot starts a new list.
+   */
   #held: (readonly Applied[])[] | undefined;
   readonly #restores = new SerialQueue();
 
@@ -32,7 +36,9 @@ export class Restorer {
     this.#deps = deps;
   }
 
-  /** Keeps the entries until the snapshot is restored. Returns false if none is being restored. */
+  /**
+   * Buffers the entries until the restore has finished. Returns false if no restore is in progress.
+   */
   hold(entries: readonly Applied[]): boolean {
     this.#held?.push(entries);
     return this.#held !== undefined;
@@ -40,7 +46,7 @@ export class Restorer {
 
   async restore(snapshot: Snapshot, checkpoint: HeldCheckpoint | undefined): Promise<void> {
     const { apply, leadership } = this.#deps;
-    // Drop the entries that wait for an older snapshot: this snapshot includes them.
+    // Drop any entries buffered for an older snapshot, since this snapshot includes them.
     const held: (readonly Applied[])[] = [];
     this.#held = held;
     leadership.restoreBegins();
@@ -56,7 +62,11 @@ export class Restorer {
     }
   }
 
-  /** Restores a snapshot, unless a newer one has arrived: then `#held` is another list than `held`. */
+  /**
+   * Restores a snapshot, unless a newer one has superseded it. `held` is the list in which entries
+   * are buffered for this snapshot. Each new snapshot installs its own list in `#held`, so if the
+   * two differ, a newer snapshot has arrived.
+   */
   async #restoreNow(
     { data, meta }: Snapshot,
     checkpoint: HeldCheckpoint | undefined,
@@ -71,9 +81,12 @@ export class Restorer {
       catalog.replaceBy(restored, meta.index);
       onRestored(meta, restored);
     } catch (error) {
-      // A newer snapshot has arrived. Its file may have replaced that of this one: the error does not matter.
+      // A newer snapshot has arrived and may have replaced this one's file, so the error does not
+      // matter.
       if (this.#held !== held) return;
-      // At a start Raft may find another snapshot. Later it has replaced the log by this one, and entries cannot do without it.
+      // At startup (`leadership.latest` is still undefined), Raft can fall back to another
+      // snapshot, so just rethrow. After startup the error is fatal, because Raft has already
+      // replaced its log with this snapshot, and the following entries depend on it.
       if (leadership.latest)
         onBadSnapshot(`snapshot of entry ${meta.index} cannot be read: ${error}`);
       throw error;

@@ -1,6 +1,7 @@
-// The settings of databases are an ordinary SQLite file with one table, whose root is page 2. Its `user_version` is the version of this format.
-// The leader writes the pages itself: it has to change them in the turn in which it proposes another transaction, when no SQL can run.
-// https://www.sqlite.org/fileformat2.html
+// Database settings are stored in an ordinary SQLite file with a single table, rooted at page 2.
+// The file's `user_version` is the version of this format. The leader builds the pages directly
+// rather than through SQL, because it has to update them while it is proposing another transaction,
+// and no SQL can run at that point. See https://www.sqlite.org/fileformat2.html
 
 import { pageBytes } from '../protocol/commands.ts';
 import { isSettingsFile, settingsSchema } from '../protocol/database-settings.ts';
@@ -14,25 +15,33 @@ import {
   visitRecords,
 } from '../vfs/table-cells.ts';
 
-/** By database, the settings that differ from the default. All texts have one character for each byte. */
+/**
+ * The settings that differ from their defaults, keyed by database name and then by setting name.
+ * All strings are decoded as Latin-1.
+ */
 export type StoredSettings = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
 const formatVersion = 1;
 const rootPage = 2;
 
-/** So many children always fit into an interior page. */
+/**
+ * A conservative limit on the number of children per interior page, chosen so that they always fit.
+ */
 const mostChildren = 300;
 
-/** Fields of the database header. */
+/** The offsets of fields in the database header. */
 const headerOffset = { pageCount: 28, cookie: 40, schemaFormat: 44, encoding: 56, userVersion: 60 };
 
-/** A page of the table, and the largest rowid below it. */
+/** A page of the table, and the largest rowid in its subtree. */
 interface Child {
   readonly page: Buffer;
   readonly lastRowid: number;
 }
 
-/** Reads all rows. A user's database has none. */
+/**
+ * Reads the settings of all databases. The result is empty if the file is a user's database rather
+ * than a settings file.
+ */
 export function readSettings(read: ReadPage): StoredSettings {
   const stored = new Map<string, Map<string, string>>();
   const pageOne = read(1);
@@ -45,7 +54,7 @@ export function readSettings(read: ReadPage): StoredSettings {
   return stored;
 }
 
-/** All pages of the file with these settings. */
+/** Builds all pages of a file that contains these settings. */
 export function pagesOfSettings(stored: StoredSettings): Buffer[] {
   const rows = [...stored].flatMap(([database, settings]) =>
     Array.from(settings, ([name, value]) => [database, name, value]),
@@ -61,7 +70,7 @@ export function pagesOfSettings(stored: StoredSettings): Buffer[] {
   return [firstPage(rootPage + belowRoot.length), ...roots, ...belowRoot];
 }
 
-/** The columns of a record, as far as they are texts. */
+/** Returns a record's leading TEXT columns. */
 function textsOf(page: Buffer, record: number): string[] {
   const texts: string[] = [];
   const headerEnd = record + (page[record] ?? 0);
@@ -89,7 +98,10 @@ function firstPage(pageCount: number): Buffer {
   return withCells(page, databaseHeaderBytes, [row]);
 }
 
-/** A table without rows has one leaf, too. The name of a database is so short that no row needs an overflow page. */
+/**
+ * Builds the leaf pages. Even an empty table has one. Database names are short enough that no row
+ * needs an overflow page.
+ */
 function leavesOf(rows: readonly (readonly string[])[]): Child[] {
   const leaves: Child[] = [];
   let cells: Buffer[] = [];
@@ -109,7 +121,10 @@ function leavesOf(rows: readonly (readonly string[])[]): Child[] {
   return leaves;
 }
 
-/** The children are shared out evenly, because SQLite takes an interior page with one child for damage. */
+/**
+ * Builds the next level of interior pages. The children are distributed evenly, because SQLite
+ * treats an interior page with a single child as corrupt.
+ */
 function parentsOf(children: readonly Child[], firstNumber: number): Child[] {
   const length = Math.ceil(children.length / mostChildren);
   return Array.from({ length }, (_, parent) => {
@@ -125,7 +140,10 @@ function parentsOf(children: readonly Child[], firstNumber: number): Child[] {
   });
 }
 
-/** Fills a page of a b-tree whose header is at `start`. With `lastChild` it is an interior page. */
+/**
+ * Fills in a b-tree page whose header is at `start`. If `lastChild` is given, it is an interior
+ * page.
+ */
 function withCells(
   page: Buffer,
   start: number,
@@ -145,7 +163,10 @@ function withCells(
   return page;
 }
 
-/** @param columns texts, and integers below 128 */
+/**
+ * Encodes one row as a cell of an SQLite table leaf page.
+ * @param columns the row's values. Only strings and integers below 128 are supported
+ */
 function leafCell(rowid: number, columns: readonly (string | number)[]): Buffer {
   const types = columns.flatMap((column) =>
     varint(typeof column === 'string' ? 13 + 2 * column.length : 1),

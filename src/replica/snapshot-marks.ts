@@ -1,27 +1,36 @@
 import type { EntryName } from '../protocol/log.ts';
 import type { Database } from '../vfs/versions/database.ts';
 
-/** The version of each database. */
+/** The version number of each database. */
 export type Versions = ReadonlyMap<Database, number>;
 
-/** How many are remembered. One is asked for; there are more when snapshots could not be written. */
+/**
+ * The number of snapshots to remember. Normally only the latest is looked up, but an older one is
+ * needed if later snapshots failed to be written.
+ */
 const kept = 4;
 
 /**
- * Remembers which version each database had in the newest snapshots. So a later snapshot can tell what has changed since. An
- * unknown snapshot does no harm: then everything counts as changed.
+ * Remembers each database's version in the most recent snapshots, so that a later snapshot can
+ * determine what has changed since. Forgetting a snapshot is harmless, because all pages are then
+ * treated as changed.
  */
 export class SnapshotMarks {
   #marks: { readonly entry: EntryName; readonly versions: Versions }[] = [];
 
-  /** The committed versions of `databases` are those of the snapshot that ends with `entry`. */
+  /**
+   * Records the committed versions of `databases` as those of the snapshot that ends at `entry`.
+   */
   set(entry: EntryName, databases: Iterable<Database>): void {
     const versions = new Map<Database, number>();
     for (const database of databases) versions.set(database, database.committedVersion);
     this.#marks = [...this.#marks.slice(1 - kept), { entry, versions }];
   }
 
-  /** Undefined: nothing is known about this snapshot. */
+  /**
+   * Returns the versions in the snapshot that ends at `entry`, or undefined if that snapshot is
+   * unknown.
+   */
   versionsAt(entry: EntryName | undefined): Versions | undefined {
     const mark = this.#marks.findLast(
       ({ entry: { index, term } }) => index === entry?.index && term === entry.term,

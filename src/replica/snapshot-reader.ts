@@ -5,23 +5,24 @@ import { ByteStream } from '../protocol/byte-stream.ts';
 import { type Page, pageBytes } from '../protocol/commands.ts';
 import { readHead, readHeadOfDatabase } from '../protocol/snapshot-content.ts';
 
-/** Pages applied between two turns of the event loop: well under a millisecond. */
+/** The number of pages applied per event loop turn, which takes well under a millisecond. */
 const pagesPerSlice = 64;
 
-/** A database that takes the pages of a snapshot: see `Database.applyRemote`. */
+/** A database that receives the pages of a snapshot. See `Database.applyRemote`. */
 export interface RestoredDatabase {
   applyRemote(pages: readonly Page[]): void;
 }
 
 /**
- * Reads the content of a snapshot (format: protocol/snapshot-content.ts) into databases, and returns the databases that it contains.
- * `open` returns the database with a name, and creates it if necessary. When this function rejects, some databases are only
- * partly overwritten.
+ * Loads the contents of a snapshot (see protocol/snapshot-content.ts for the format), and returns
+ * the databases that it contains. `open` returns the database with a given name, creating it if
+ * necessary. If this function rejects, some databases may be partly overwritten.
  *
- * C servers up to 1.16 add an SQLite write-ahead log to each database (sqlite.org/fileformat2.html, section 4), with the pages
- * that were not checkpointed. Its transactions are applied after the image.
+ * In snapshots from C dqlite 1.16 and earlier, each database file is followed by an SQLite
+ * write-ahead log (sqlite.org/fileformat2.html, section 4) with the pages that had not been
+ * checkpointed. The transactions in that log are applied after the database file has been loaded.
  *
- * @throws WireError when the bytes are not the content of a snapshot
+ * @throws WireError if the input is not a valid snapshot
  */
 export async function restoreDatabases<Database extends RestoredDatabase>(
   chunks: AsyncIterable<Uint8Array>,
@@ -68,7 +69,10 @@ async function restoreImage(
   }
 }
 
-/** The first page says how long the database is; 0 there, alone, is a deleted database. */
+/**
+ * Validates the page count in the header of page 1. A single page with a count of 0 denotes a
+ * deleted database.
+ */
 function checkPageCount(firstPage: Buffer, pageCount: number): void {
   const said = firstPage.readUInt32BE(28);
   if (said === pageCount || (said === 0 && pageCount === 1)) return;
@@ -89,7 +93,7 @@ async function restoreWal(
   if (header.readUInt32BE(8) !== pageBytes) throw new WireError('a WAL with another page size');
   const frames = (sizeBytes - walHeaderBytes) / (frameHeaderBytes + pageBytes);
   if (!Number.isInteger(frames)) throw new WireError('a WAL with part of a frame');
-  // A page may come more than once in a transaction: the last one holds.
+  // A page may appear more than once in a transaction, and the last copy wins.
   let transaction = new Map<number, Page>();
   for (let i = 0; i < frames; i++) {
     const frame = await stream.take(frameHeaderBytes + pageBytes);

@@ -11,31 +11,37 @@ import type { Image } from '../vfs/versions/image.ts';
 import type { Checkpointing, VersionOf } from './checkpointing.ts';
 import { SnapshotMarks } from './snapshot-marks.ts';
 
-/** Pages copied between two turns of the event loop: about a tenth of a millisecond. */
+/** The number of pages copied per event loop turn, which takes about a tenth of a millisecond. */
 const pagesPerSlice = 16;
-/** Pages that another thread copies take less time. */
+/**
+ * The number of pages handed over per event loop turn when they are passed by reference and another
+ * thread copies them. That costs this thread less, so the number is larger than `pagesPerSlice`.
+ */
 const sharedPagesPerSlice = 128;
 
-/** A database in a snapshot. The version is pinned. */
+/** A database in a snapshot, with its version pinned. */
 interface Pinned extends VersionOf {
   readonly name: string;
   readonly image: Image;
   readonly pageCount: number;
 }
 
-/** What a snapshot can have beside its databases. */
+/** The optional inputs of a snapshot, other than its databases. */
 export interface SnapshotExtras {
-  /** Knows the earlier snapshots. */
+  /**
+   * The version of each database in earlier snapshots, which is used to find the pages that have
+   * changed since.
+   */
   readonly marks?: SnapshotMarks;
-  /** Wants to know where the pages are when they are in a checkpoint. */
+  /** Receives the location of each page when the pages are written to a checkpoint. */
   readonly checkpointing?: Checkpointing | undefined;
-  /** No byte of the snapshot can be read before this resolves: see `CommitSubscriber.beforeSnapshot`. */
+  /** The snapshot cannot be read until this resolves. See `CommitSubscriber.beforeSnapshot`. */
   readonly ready?: Promise<unknown>;
 }
 
 /**
- * A snapshot with the committed versions of `databases`. The versions stay pinned until `release`; other transactions can go
- * on meanwhile.
+ * Takes a snapshot of the committed versions of `databases`. The versions stay pinned until
+ * `release`, and other transactions can continue in the meantime.
  */
 export function snapshotOf(
   databases: readonly Database[],
@@ -78,11 +84,14 @@ export function snapshotOf(
   });
 }
 
-/** Stands for a snapshot that cannot be taken, because entries are missing in the databases. */
+/**
+ * Returns a placeholder snapshot that throws when read. It is used when the databases are missing
+ * log entries, so that no valid snapshot can be taken.
+ */
 export function unreadableSnapshot(reason: string): SnapshotData {
   return {
     sizeBytes: 0,
-    // biome-ignore lint/correctness/useYield: there is nothing to read
+    // biome-ignore lint/correctness/useYield: the generator only throws
     async *chunks() {
       throw new Error(`there is no state to write: ${reason}`);
     },
@@ -90,7 +99,10 @@ export function unreadableSnapshot(reason: string): SnapshotData {
   };
 }
 
-/** Copies of the pages from `first` on, as many as one slice holds. @param used an earlier slice that may be overwritten */
+/**
+ * Copies one slice of pages, starting at `first`.
+ * @param used an earlier slice whose buffer may be reused
+ */
 export function sliceOf(image: Image, first: number, used?: Buffer): Buffer {
   const count = Math.min(pagesPerSlice, image.pageCount - first + 1);
   const slice = used?.length === count * pageBytes ? used : Buffer.allocUnsafe(count * pageBytes);
@@ -98,7 +110,7 @@ export function sliceOf(image: Image, first: number, used?: Buffer): Buffer {
   return slice;
 }
 
-/** The pages that have changed after the version `since`, or all. */
+/** Yields the pages that changed after version `since`, or all pages if it is undefined. */
 async function* slicesOf(
   { image, name, pageCount }: Pinned,
   since: number | undefined,
@@ -128,6 +140,7 @@ function* groupsOf(pages: Iterable<number>): Generator<number[]> {
     yield group;
     group = [];
   }
-  // Also without a page: the database still exists.
+  // Yield the last group even if it has no pages. A database for which nothing is yielded is taken
+  // to have been deleted.
   yield group;
 }

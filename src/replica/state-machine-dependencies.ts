@@ -6,26 +6,38 @@ import type { SpeculationLimits } from './replica.ts';
 export interface StateMachineDependencies extends CheckpointingDependencies {
   readonly limits: StateMachineLimits;
   /**
-   * Called when a committed entry or a snapshot cannot be applied. The state machine applies no more entries, and the server
-   * executes no more SQL: the operator must be told.
+   * Called when a committed entry or a snapshot cannot be applied. The state machine stops applying
+   * entries and the server stops executing SQL, so the operator must be notified.
    */
   readonly onStopped: (reason: string) => void;
-  /** Called when most of the data was deleted: a snapshot would free much of the disk. */
+  /**
+   * Called when most of the data has been deleted, so that a snapshot would free a lot of disk
+   * space.
+   */
   readonly onDeleted?: () => void;
   /**
-   * The time of day, in milliseconds since 1970. The log gets it with each transaction, for restores of a moment. Undefined: the
-   * log gets no times.
+   * Returns the wall clock time in milliseconds since the Unix epoch. It is logged with each
+   * transaction for point-in-time restores. If undefined, entries have no timestamps.
    */
   readonly wallClockMs?: () => number;
-  /** The free space on the disk of the log. Undefined: it is not known, and counts as enough. */
+  /**
+   * Returns the free space on the disk that holds the log, or undefined if it is unknown, in which
+   * case it is assumed to be sufficient.
+   */
   readonly freeDiskBytes?: () => number | undefined;
-  /** Writes a trace line for each transaction. Undefined: there is no trace. */
+  /** Writes a trace line for each transaction. Undefined if tracing is off. */
   readonly trace?: TraceLine | undefined;
 }
 
 export interface StateMachineLimits extends SpeculationLimits {
-  /** Clients cannot write to a new database when this many databases hold data. Entries of other leaders still can. */
+  /**
+   * Clients cannot create a database once this many databases hold data. The limit is not applied
+   * to databases that are created by log entries from other leaders.
+   */
   readonly maxDatabases: number;
-  /** Undefined: no transaction waits for others. */
+  /**
+   * How long a commit may be held back so that later transactions can share its log entry. If
+   * undefined, commits are never delayed.
+   */
   readonly commitDelay?: CommitDelayLimits;
 }

@@ -1,24 +1,28 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { PlaceInCluster } from '../cluster/members/place-in-cluster.ts';
 
-/** A server whose cluster has no leader waits no longer than this. */
+/** How long to wait for a leader before running the warm-up steps anyway. */
 const LEADERLESS_MS = 5000;
-/** Clients come as soon as there is a leader. Their first requests go first. */
+/**
+ * Clients connect as soon as there is a leader. This delay lets their first requests run before the
+ * warm-up steps.
+ */
 const FIRST_REQUESTS_MS = 300;
 
-/** A step that makes later requests faster. */
+/** A warm-up step that speeds up later requests. */
 export type AfterStart = () => Promise<void> | void;
 
 /**
- * Carries out `steps`, one after the other, when the cluster serves its clients again. Before, they would take
- * processor time from the election.
+ * Runs the warm-up `steps` in order, once the cluster has a leader after this server's startup.
+ * Running them earlier would compete with the election for CPU time.
  */
 export async function afterStart(
   place: PlaceInCluster,
   signal: AbortSignal,
   steps: readonly AfterStart[],
 ): Promise<void> {
-  // A leader takes no writes before it is ready.
+  // If this server is the leader, also wait until it is ready, since it accepts no writes before
+  // then.
   const hasLeader = place.until(
     ({ leader, ready, state }) => leader !== undefined && (ready || state !== 'leader'),
   );

@@ -12,7 +12,7 @@ import type { DaemonDependencies } from './daemon-dependencies.ts';
 import type { Replication } from './replication.ts';
 import type { Resources } from './resources.ts';
 
-/** How long the other servers may take to tell the name of their cluster. */
+/** The timeout for asking other servers for the name of their cluster. */
 const NAME_TIMEOUT_MS = 2000;
 
 interface ClusterEntryDependencies extends ClusterSearchDependencies {
@@ -20,18 +20,24 @@ interface ClusterEntryDependencies extends ClusterSearchDependencies {
   readonly place: PlaceInCluster;
 }
 
-/** Brings this server into its cluster, and tells other servers to which cluster it belongs. */
+/** Creates or joins this server's cluster, and reports its membership to other servers. */
 export class ClusterEntry {
-  /** Resolves when Raft has loaded its log. As long as this server searches for its cluster, there is nothing to load. */
+  /**
+   * Resolves when Raft has loaded its log. While this server is still searching for its cluster,
+   * there is no log to load, so this holds an already resolved promise.
+   */
   loaded: Promise<void> = Promise.resolve();
   readonly #deps: ClusterEntryDependencies;
-  /** Undefined when this server has a cluster. */
+  /** Undefined once this server has a cluster. */
   #search: ClusterSearch | undefined;
   #founding: Founding | undefined;
-  /** Why the leader does not accept this server. */
+  /** The leader's reason for refusing to add this server. */
   #refusal: string | undefined;
 
-  /** Starts Raft, unless this server has to find its cluster first: see `enter`. Wait for `loaded` afterwards. */
+  /**
+   * Starts Raft, unless this server must find its cluster first (see `enter`). Await `loaded`
+   * afterwards.
+   */
   static async prepare(
     { config, logger, onWaiting, version }: DaemonDependencies,
     { dial, directory, disk: { disk }, identity }: Resources,
@@ -59,17 +65,17 @@ export class ClusterEntry {
     this.#search = search;
   }
 
-  /** Why this server waits for its cluster. Undefined when it has one. */
+  /** Why this server is still waiting for its cluster, or undefined if it is not waiting. */
   get waitsBecause(): string | undefined {
     return this.#search?.because ?? this.#refusal;
   }
 
-  /** The folder in which the cluster keeps its archive. */
+  /** The name of the directory in which the cluster keeps its archive. */
   get archiveName(): string {
     return archiveNameOf(this.#founding);
   }
 
-  /** The report that other servers get about this one. */
+  /** Builds the report that this server gives to other servers about itself. */
   async report(proposal: Founding | undefined): Promise<Report> {
     if (this.#search !== undefined) return this.#search.report(proposal);
     const { config, directory, identity, raft, version } = this.#deps;
@@ -77,9 +83,11 @@ export class ClusterEntry {
     const founding = this.#founding;
     const { configuration, leader, state } = raft.consensus.latest;
     const node = await raft.status().catch(() => undefined);
-    // Followers do not talk to each other. So only a failed attempt to connect says that a member cannot be reached.
+    // Followers don't normally connect to each other, so the absence of a connection means nothing.
+    // Report a member as unreachable only if an attempt to connect to it has failed.
     const failed = node?.peers.filter(({ outbound }) => outbound === 'waiting') ?? [];
-    // A new member may have the address of a former one, whose link is still there.
+    // Match by id rather than address, because a new member may reuse the address of a removed
+    // member whose connection is still being tracked.
     const members = configuration.servers.filter((one) =>
       failed.some(({ id: to }) => to === one.id),
     );
@@ -93,8 +101,9 @@ export class ClusterEntry {
   }
 
   /**
-   * Resolves when this server is in a cluster. With --cluster it finds or founds one. With --join it adds itself to one. Without
-   * them an operator has to add the server. This server must answer others meanwhile.
+   * Resolves once this server belongs to a cluster. With --cluster, it finds the cluster or
+   * bootstraps a new one. With --join, it adds itself to an existing cluster. With neither flag, an
+   * operator has to add it. The server must already be responding to its peers when this is called.
    */
   async enter(signal: AbortSignal): Promise<void> {
     const { config, dial, directory, identity, logger, place, raft } = this.#deps;
@@ -112,7 +121,9 @@ export class ClusterEntry {
       const { consensus } = raft;
       await joinCluster({ identity, servers, dial, consensus, place, logger, refused }, signal);
       this.#refusal = undefined;
-      // `PlaceInCluster` also removes the mark, but only when the log names this server. A spare gets no log.
+      // This server has been added, so remove the `joining` marker from its data directory.
+      // Normally `PlaceInCluster` removes it once the local log lists this server as a member, but
+      // that never happens on a spare, because spares don't receive the log.
       if (signal.aborted) return;
       await directory.markJoining(false);
       if (this.#founding === undefined) await this.#learnName(servers);
@@ -120,7 +131,10 @@ export class ClusterEntry {
     if (this.#founding === undefined) void this.#learnNameFromLeader(signal);
   }
 
-  /** A server that an operator has added has asked nobody for the name yet. */
+  /**
+   * Asks the leader for the cluster's name. A server that was added by an operator has not learned
+   * it yet.
+   */
   async #learnNameFromLeader(signal: AbortSignal): Promise<void> {
     const { identity, logger, place, raft } = this.#deps;
     await place.until(({ leader }) => leader !== undefined && leader.id !== identity.id);
@@ -136,11 +150,14 @@ export class ClusterEntry {
     this.#founding = await directory.founding();
     if (this.#founding !== undefined) raft.useCluster(this.#founding.cluster);
     this.loaded = raft.begin();
-    // The caller that waits for `loaded` gets the error.
+    // Avoid an unhandled rejection. The error is reported to whichever caller awaits `loaded`.
     this.loaded.catch(() => {});
   }
 
-  /** Asks servers of its cluster for the name of the cluster. C servers and older versions have none. */
+  /**
+   * Asks other members for the cluster's name, and stores it. C dqlite servers and older dqlited
+   * releases do not report a name.
+   */
   async #learnName(servers: readonly string[]): Promise<void> {
     const { dial, directory, raft } = this.#deps;
     const signal = AbortSignal.timeout(NAME_TIMEOUT_MS);

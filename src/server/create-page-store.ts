@@ -12,31 +12,40 @@ import { StorageError } from '../storage/errors.ts';
 import { logAccess, logChecks } from '../storage/log/log-access.ts';
 import { PageStore } from '../vfs/page-store.ts';
 
-/** A witness reads no pages. They are in memory only from a write until the next checkpoint. */
+/**
+ * The page memory of a witness. It can be small, because a witness never reads pages and holds them
+ * only from a write until the next checkpoint.
+ */
 const witnessDataBytes = 16 * 1024 ** 2;
 
 /**
- * The size of the memory for the data of all databases. By default it is half of the memory of the machine, because pages that have
- * changed since the last checkpoint may take as much again for a while.
+ * Returns the memory available for database pages when there is no memory limit. The default is
+ * half of the machine's memory, because pages modified since the last checkpoint can temporarily
+ * double the usage.
  */
 function memoryWithoutLimit({ memory, witness }: Config): number {
   return memory ?? (witness ? witnessDataBytes : availableMemoryBytes() / 2);
 }
 
-/** The size of the page cache. Under a memory limit it is a share of that limit by default. */
+/**
+ * Returns the size of the page cache. Under a memory limit, it defaults to a share of that limit.
+ */
 export function memoryForData(config: Config): number {
   const cacheBytes = memoryBudget(config)?.cacheBytes ?? Number.POSITIVE_INFINITY;
   return Math.min(cacheBytes, memoryWithoutLimit(config));
 }
 
-/** The log has so many bytes behind a snapshot or a checkpoint when the next one begins. */
+/**
+ * Returns how many bytes of log may accumulate after a snapshot or checkpoint before the next one
+ * starts.
+ */
 export function snapshotThresholdBytes(config: Config): number {
   return Math.min(config.maxLogSize, memoryForData(config) / 8);
 }
 
 /**
- * @param directory for pages that do not fit into the memory
- * @param fatal called when such a page cannot be read
+ * @param directory where to spill pages that don't fit in memory
+ * @param fatal called if a spilled page cannot be read back
  */
 export function createPageStore(
   config: Config,
@@ -45,7 +54,9 @@ export function createPageStore(
 ): PageStore {
   const { maxDatabaseSize = Number.POSITIVE_INFINITY } = config;
   const cacheBytes = memoryForData(config);
-  // The limit of a cgroup makes the cache smaller, but must not make any write fail.
+  // `allBytes` sets the page store's overall limit, beyond which writes can fail. Derive it from
+  // the cache size only if --memory-limit was set. A cgroup limit also shrinks the cache, but must
+  // not cause writes to fail.
   const allBytes = config.memoryLimit === undefined ? memoryWithoutLimit(config) : cacheBytes;
   const limits = {
     transactionPages: config.maxTransactionPages ?? Number.POSITIVE_INFINITY,
@@ -69,12 +80,17 @@ export function createPageStore(
   });
 }
 
-/** Makes the next start check the whole log. Returns the error with which the server ends. */
+/**
+ * Forces the next start to verify the whole log, and returns the error with which the server should
+ * exit.
+ */
 async function logIsDamaged(directory: string, cause: unknown): Promise<StorageError> {
   const nextStep = 'Start the server again: it checks the whole log';
   const error = new StorageError(directory, undefined, 'a page in the log is damaged', nextStep);
   error.cause = cause;
-  // Without a checkpoint there is nothing to remove: then the log was checked already.
+  // A server verifies its whole log at startup only if it has no checkpoint, so remove the
+  // checkpoint. Ignore a failure to remove it: if there is no checkpoint, the whole log is verified
+  // anyway.
   await removeCheckpoint(new NodeDisk(), directory).catch(() => {});
   return error;
 }

@@ -2,19 +2,28 @@ import type { ServerLog } from '../operations/observe/server-log.ts';
 import type { Config } from '../operations/settings/config.ts';
 import type { Transition } from '../raft/events.ts';
 
-/** The settings of a server, and its ways to the process that runs it. */
+/** A server's configuration, and its callbacks into the process that hosts it. */
 export interface DaemonDependencies {
   readonly config: Config;
   readonly logger: ServerLog;
   readonly version: string;
-  /** Called when the disk, the databases or the Raft thread have failed. It must end the process, or the thread of the server. */
+  /**
+   * Called when the disk, the databases or the Raft thread have failed. It must terminate the
+   * process or the server's thread.
+   */
   readonly fatal: (error: unknown) => void;
-  /** Called when a server without data waits for the other servers of --cluster, and when the reason changes. */
+  /**
+   * Called when a server without data starts waiting for the other servers in --cluster, and
+   * whenever the reason for waiting changes.
+   */
   readonly onWaiting?: ((because: string) => void) | undefined;
-  /** Called when the leader, the members or the place of this server have changed. */
+  /** Called when the leader, the membership or this server's role changes. */
   readonly onTransition?: (transition: Transition) => void;
-  /** Called when this server serves nothing any more, because a leader has another history. Its next start gets the data anew. */
+  /**
+   * Called when this server stops serving because its history has diverged from the leader's. It
+   * fetches a fresh copy of the data on its next start.
+   */
   readonly onContradiction?: () => void;
-  /** The server runs inside an application: it never ends the process. */
+  /** Whether the server is embedded in an application, in which case it never exits the process. */
   readonly isEmbedded?: boolean;
 }

@@ -20,53 +20,82 @@ import type { EarlyCheckpoints } from '../storage/checkpoint/checkpoint-pace.ts'
 import type { Identity } from '../storage/directory/app-files.ts';
 import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';
 
-/** How much of the log stays in memory, and how much from other servers may wait for the disk and the databases. */
+/**
+ * The amount of log kept in memory. It also bounds the backlog of received entries that are waiting
+ * to be written and applied.
+ */
 const LOG_BYTES = 64 * 1024 ** 2;
-/** Raft's default, which a memory limit only lowers. */
+/**
+ * The maximum number of unacknowledged bytes per follower, which is also Raft's default. A memory
+ * limit can lower it, but never raises it.
+ */
 const MOST_INFLIGHT_BYTES = 16 * 1024 ** 2;
-/** A witness has so much of the log in memory, and as much may wait. */
+/** The amount of log that a witness keeps in memory, instead of `LOG_BYTES`. */
 const witnessLogBytes = 4 * 1024 ** 2;
 const witnessGarbageBytes = 12 * 1024 ** 2;
-/** How long a client waits for the election of a leader. Some clients give up soon after this time. */
+/**
+ * The longest that a client waits for a leader to be elected. Some clients time out shortly after
+ * this.
+ */
 const LONGEST_LEADER_WAIT_MS = 5000;
-/** The default of --busy-poll. The event loop takes about this time to fall asleep and wake up. */
+/**
+ * The default for --busy-poll. It is roughly what the event loop needs to go to sleep and wake up
+ * again.
+ */
 const BUSY_POLL_MS = 0.1;
 
-/** The main thread may be busy for a shorter time, for example with a very large transaction. */
+/**
+ * The minimum time after which a busy main thread counts as hung. Shorter stalls can be legitimate,
+ * for example during a very large transaction.
+ */
 const SHORTEST_HANG_MS = 2000;
 
-/** The inputs of the Raft thread besides the settings. */
+/** The inputs to the Raft thread that don't come from the configuration. */
 interface RaftSurroundings {
-  /** The main thread belongs to an application, and may be busy for as long as it likes. */
+  /** Whether the main thread belongs to an application, which may block it indefinitely. */
   readonly isEmbedded?: boolean | undefined;
-  /** Where the archive thread reads the log. */
+  /** The port over which the archive thread reads the log. */
   readonly log?: MessagePort | undefined;
   readonly tls?: PeerTlsOptions | undefined;
-  /** See `RaftOptions`. */
+  /**
+   * Set if this server has discarded a log that conflicted with a leader's. It then votes only for
+   * candidates whose last entry is from this term or later (see `RaftOptions.leastLastTerm`).
+   */
   readonly leastLastTerm?: Term | undefined;
 }
 
 /**
- * So much of the log a start keeps in memory until it is applied, if the memory allows it. What is behind the last checkpoint should fit: to read it twice
- * takes longer than everything else.
+ * At startup, up to this much of the log stays in memory from the time it is loaded until it is
+ * applied, memory permitting. All entries after the last checkpoint should fit, because reading
+ * them from disk a second time would dominate the startup time.
  */
 const startLogBytes = 256 * 1024 ** 2;
 
-/** Larger databases have a checkpoint: 64 MiB. A smaller snapshot is written and read in less than half a second. */
+/**
+ * Databases that total more than this size are saved as an incremental checkpoint rather than as a
+ * full snapshot. Below this size, a full snapshot can be written and read in less than half a
+ * second.
+ */
 const checkpointFromBytes = 64 * 1024 * 1024;
 
-/** By default after 4 MiB of the log, for databases of 1 GiB and more. */
+/**
+ * Returns the thresholds for taking a checkpoint ahead of schedule, both derived from
+ * --max-log-size. With its default of 128 MiB, databases that total 1 GiB or more are checkpointed
+ * after 4 MiB of log.
+ */
 function earlyCheckpoints({ maxLogSize }: Config): EarlyCheckpoints {
   return { logBytes: maxLogSize / 32, dataBytes: 8 * maxLogSize };
 }
 
 /**
- * The timing without --network-latency. It is part of the protocol between servers: a follower
- * keeps this promise to every leader that announces the quick lease, whatever its release.
+ * The Raft timing that is used unless --network-latency is set. `promiseMs` is how long a follower
+ * promises not to vote for another candidate. Treat these values as part of the peer protocol: a
+ * leader computes its lease on the assumption that its followers use the same values, even if they
+ * run a different release.
  */
 const QUICK_TIMING: QuickTiming = { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 };
 
-/** The settings of Raft and its thread. */
+/** Derives the options of Raft and its thread from the configuration. */
 export function raftThreadOptions(
   config: Config,
   identity: Identity,
@@ -120,7 +149,8 @@ export function raftThreadOptions(
     tls,
     trace: traceOptions(tracedParts(config), identity.id),
     log,
-    // Without SQL threads, a long statement keeps the main thread busy.
+    // Disable the detection of a hung main thread where blocking is legitimate: in an embedded
+    // server, and without SQL threads, where long statements run on the main thread.
     mainThreadLimitMs:
       isEmbedded || config.sqlThreads === 0
         ? undefined
@@ -128,30 +158,38 @@ export function raftThreadOptions(
   };
 }
 
-/** How many dead buffers a thread may pile up. If undefined, V8 decides. */
+/**
+ * Returns how many bytes of unreachable buffers a thread may accumulate before a forced GC, or
+ * undefined to leave it to V8.
+ */
 export function garbageBytes(config: Config): number | undefined {
   if (config.witness) return witnessGarbageBytes;
   const budget = memoryBudget(config);
   return budget?.hasSmallHeaps ? budget.garbageBytes : undefined;
 }
 
-/** The limits of the replicated databases. */
+/** Derives the limits of the replicated state machine from the configuration. */
 export function machineLimits(config: Config): StateMachineLimits {
   return {
     maxSpeculativeTransactions: config.maxUncommittedTransactions,
     maxSpeculativePages: config.maxUncommittedPages,
     maxDatabases: config.maxDatabases,
-    // With fewer writers in the queue the delay would be a large share of the time that a transaction takes.
+    // Apply --commit-delay, which lets several transactions be committed together, only if at least
+    // four writers are queued. With fewer, the delay would be a large part of each transaction's
+    // latency.
     commitDelay: { ms: config.commitDelay, writers: 4 },
   };
 }
 
-/** The log has no lines of level `trace`. `--log-level trace` therefore means `--trace 1`, unless --trace is set. */
+/**
+ * The logger has no `trace` level, so `--log-level trace` is treated as `--trace 1` unless --trace
+ * is set.
+ */
 function tracedParts({ trace, logLevel, origins }: Config): readonly TracePart[] {
   return logLevel === 'trace' && origins.trace === 'default' ? usualTraceParts : trace;
 }
 
-/** How the servers of the cluster speak TLS with each other. Undefined: this server has no certificate. */
+/** Returns the TLS options for peer connections, or undefined if this server has no certificate. */
 export function peerTlsOptions(
   tls: Pick<ServerTls, 'credentials' | 'required'> | undefined,
   { serverNames: names }: Pick<ClientAccess, 'serverNames'>,
@@ -159,7 +197,7 @@ export function peerTlsOptions(
   return tls && { credentials: tls.credentials, required: tls.required, names };
 }
 
-/** The limits of client sessions. */
+/** Derives the limits of client sessions from the configuration. */
 export function sessionLimits(config: Config): SessionLimits {
   return {
     ...defaultSessionLimits,
@@ -178,8 +216,8 @@ export function sessionLimits(config: Config): SessionLimits {
 }
 
 /**
- * How long the event loop stays awake after an answer. By default it does so only with several processors: on a single
- * processor it would slow down a client on the same machine.
+ * Returns how long the event loop busy-polls after a response. By default it polls only on machines
+ * with several CPUs, because on a single CPU polling would slow down a local client.
  */
 export function busyPollLimitMs(
   { busyPoll }: Pick<Config, 'busyPoll'>,

@@ -6,8 +6,9 @@ import { createFolder } from '../storage/disk/create-folder.ts';
 import { openDiskFor } from '../storage/disk/open-disk.ts';
 
 /**
- * Makes a server a member of the cluster in `config.cluster`, unless it has data. Only for servers that all start in this way, on new
- * directories: they need not find out together whether there is a cluster already.
+ * Bootstraps a server as a member of `config.cluster`, unless it already has data. This is safe
+ * only if all servers start this way on empty directories, because it skips the check for an
+ * existing cluster.
  */
 export async function foundTestCluster({
   cluster = [],

@@ -15,16 +15,15 @@ import type { SqlStateMachine } from '../replica/state-machine.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import type { Identity } from '../storage/directory/app-files.ts';
 
-/** How long a member may take to tell its format. */
+/** The timeout for asking a member which archive format it supports. */
 const reportTimeoutMs = 2000;
 
-/** The dependencies of `startArchive`. */
 export interface ArchiveDependencies {
   readonly config: Config;
   readonly identity: Identity;
-  /** The name under which the cluster is archived: see `archiveNameOf`. */
+  /** The name of the cluster's directory in the archive. See `archiveNameOf`. */
   readonly cluster: string;
-  /** The way to the committed log. Undefined: there is no archive. */
+  /** The port for reading the committed log. Undefined if there is no archive. */
   readonly log: MessagePort | undefined;
   readonly consensus: Pick<Consensus, 'latest'>;
   readonly machine: SqlStateMachine;
@@ -36,8 +35,9 @@ export interface ArchiveDependencies {
 }
 
 /**
- * The way from the Raft thread to the archive thread. Undefined: there is no archive.
- * @throws UsageError when the key of the archive cannot be used: that must not come to light later
+ * Creates the channel from the Raft thread to the archive thread. Returns undefined if there is no
+ * archive.
+ * @throws UsageError if the archive key is unusable, so that the problem shows up at startup
  */
 export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChannel | undefined {
   if (backupTo === undefined) return undefined;
@@ -45,11 +45,12 @@ export function archiveChannel({ backupKeyFile, backupTo }: Config): MessageChan
   return new MessageChannel();
 }
 
-/** Starts the archive thread. Undefined: there is no archive. */
+/** Starts the archive thread. Returns undefined if there is no archive. */
 export function startArchive(deps: ArchiveDependencies): ArchiveThread | undefined {
   const data = threadData(deps);
   if (data === undefined) return undefined;
-  // Its connection is its own: clients' reads ask the leader, too, and must not wait.
+  // Query the leader over a dedicated connection, so as not to delay client reads, which also have
+  // to query it.
   const questions = new NewestEntryQuestions(deps);
   const digests = new DatabaseDigests(deps.machine, nodeClock, deps.signal);
   const answers = {
@@ -60,7 +61,10 @@ export function startArchive(deps: ArchiveDependencies): ArchiveThread | undefin
   return new ArchiveThread(data, answers, nodeClock, deps.logger);
 }
 
-/** A member that does not answer may be an old one. */
+/**
+ * Returns true if every member supports the current archive format. An unreachable member is
+ * assumed to run an old release.
+ */
 async function membersKnowFormat({
   consensus,
   dial,
@@ -74,7 +78,7 @@ async function membersKnowFormat({
   return reports.every((report) => (report?.archiveFormat ?? 1) >= knownArchiveFormat);
 }
 
-/** The settings of the archive thread. */
+/** Builds the archive thread's startup data. Returns undefined if there is no archive. */
 function threadData({
   cluster,
   config,

@@ -14,22 +14,22 @@ import type { PageStore } from '../vfs/page-store.ts';
 import { memoryForData } from './create-page-store.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 
-/** SQLite of one server. */
+/** The SQLite engines and SQL threads of one server. */
 export interface StartedSql {
-  /** Runs the statements of the main thread. */
+  /** Runs statements on the main thread. */
   readonly engine: Engine;
-  /** Makes another one, when the first has failed. */
+  /** Creates a replacement for an engine that has failed. */
   readonly createEngine: () => Engine;
-  /** The engine that was made last. */
+  /** Returns the most recently created engine. */
   readonly currentEngine: () => Engine;
-  /** Run long statements. */
+  /** The threads that run long statements. */
   readonly threads: ThreadPool;
 }
 
 /**
- * Compiles SQLite, and makes what runs it.
- * @param directory for scratch files
- * @throws UsageError when its package is not installed
+ * Compiles SQLite, and creates the main thread's engine and the SQL thread pool.
+ * @param directory where to put scratch files
+ * @throws UsageError if the engine's package is not installed
  */
 export function startSql(
   deps: DaemonDependencies,
@@ -42,7 +42,8 @@ export function startSql(
   const budget = memoryBudget(config);
   const enforcedBytes = enforcedMemoryLimit(deps);
   const headroom = enforcedBytes === undefined ? undefined : sharedHeadroom(enforcedBytes);
-  // This engine lives as long as the server and never shrinks, so it has a fixed share.
+  // The main thread's SQLite engine lives as long as the server, and its memory never shrinks, so
+  // cap it at a fixed share of the memory budget.
   const mayGrow = headroom && budget && ((_: number, size: number) => size <= budget.engineBytes);
   const newEngine = loadEngine(compiled, { ...limits, mayGrow });
   let engine = newEngine();
@@ -67,7 +68,8 @@ export function startSql(
       isMemoryShort: () =>
         enforcedBytes !== undefined &&
         system.residentBytes() >= memoryMarks.throttle * enforcedBytes,
-      // Threads beyond the budget's share start only while the process has memory to spare.
+      // Once the pool has used up its share of the memory budget, start more threads only if the
+      // process has memory to spare.
       hasMemory: (size) =>
         budget === undefined ||
         deps.isEmbedded === true ||
@@ -77,13 +79,18 @@ export function startSql(
   };
 }
 
-/** A thread needs some 10 MiB. On a large machine not every processor has one that waits. */
+/**
+ * The SQL thread pool keeps one idle thread per CPU, plus one. At most this many CPUs are counted,
+ * since each thread uses about 10 MiB.
+ */
 const mostWaitingProcessors = 4;
 
-/** Without requests the main thread works for less than this share of the time. */
+/** The event loop utilization below which the main thread is considered to have no requests. */
 const idleShare = 0.03;
 
-/** The returned function says whether the main thread has had much to do since its last call. */
+/**
+ * Returns a function that reports whether the main thread has been busy since the previous call.
+ */
 function busySinceLastCall(): () => boolean {
   let seen = performance.eventLoopUtilization();
   return () => {
@@ -94,7 +101,7 @@ function busySinceLastCall(): () => boolean {
   };
 }
 
-/** The limits for the statements of all threads together. */
+/** Returns the statement limits that all threads share. */
 function engineLimits(config: Config): Partial<EngineLimits> {
   return {
     statementBytes: config.maxStatementSize,

@@ -8,21 +8,27 @@ import { MissingValue } from './outcomes.ts';
 import { parameterNames } from './parameter-names.ts';
 import type { Ran, RowsReader } from './wire-session.ts';
 
-/** A statement with the values of its parameters. */
+/** A statement together with its parameter values. */
 export interface Bound {
   readonly sql: string;
   readonly values: readonly Value[];
-  /** Values by name, with or without the character before the name. */
+  /**
+   * The values of named parameters. A key may include or omit the name's prefix character, so both
+   * `:id` and `id` work.
+   */
   readonly named: ReadonlyMap<string, Value>;
 }
 
-/** `Bound.named` of a statement without such values. */
+/** The value of `Bound.named` for a statement without named values. */
 export const noNames: Bound['named'] = new Map();
 
 const STATEMENT_BYTES = 128;
 const VALUE_BYTES = 64;
 
-/** Runs a statement. @throws as `ClientSession.run`; MissingValue */
+/**
+ * Binds the statement's values and runs it.
+ * @throws MissingValue, and the same errors as `ClientSession.run`
+ */
 export async function runBound(
   session: ClientSession,
   statement: Bound,
@@ -31,7 +37,11 @@ export async function runBound(
   return session.run(statement.sql, await parametersOf(session, statement), reader);
 }
 
-/** The values of a statement as a request has them. The session is asked only for the names of parameters. @throws as `runBound` */
+/**
+ * Encodes a statement's values in the wire format. The session is used only to look up parameter
+ * names.
+ * @throws the same errors as `runBound`
+ */
 export async function parametersOf(session: ClientSession, statement: Bound): Promise<Parameters> {
   const { named, sql, values } = statement;
   const bound = named.size === 0 ? values : inOrder(await parameterNames(session, sql), statement);
@@ -39,7 +49,7 @@ export async function parametersOf(session: ClientSession, statement: Bound): Pr
   return isLong ? inSlices(encodeLong(bound)) : encodeParameters(bound);
 }
 
-/** The memory of a statement that was read from JSON, beside its texts. */
+/** Estimates the memory used by a statement parsed from JSON, excluding its strings. */
 export function memoryOf({ named, values }: Bound): number {
   let bytes = STATEMENT_BYTES;
   for (const value of named.size === 0 ? values : [...values, ...named.values()]) {
@@ -48,7 +58,7 @@ export function memoryOf({ named, values }: Bound): number {
   return bytes;
 }
 
-/** The values in the order of the parameters. A value with a name takes precedence. */
+/** Arranges the values in parameter order. A named value takes precedence over a positional one. */
 function inOrder(names: readonly string[], { named, values }: Bound): Value[] {
   return names.map((name, i) => {
     const value = named.get(name) ?? named.get(name.slice(1)) ?? values[i];

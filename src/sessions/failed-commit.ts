@@ -2,7 +2,10 @@ import { DqliteError } from '../base/errors.ts';
 import { OutcomeUnknown, TransactionLost } from './outcomes.ts';
 import type { FailedCommit } from './session-state.ts';
 
-/** Returns undefined for an error that no client is meant to see. */
+/**
+ * Converts the error of a COMMIT to plain data. Returns undefined for internal errors that clients
+ * are not meant to see.
+ */
 export function failedCommitOf(error: unknown): FailedCommit | undefined {
   if (error instanceof DqliteError) return [error.wire, error.message];
   if (error instanceof TransactionLost) return ['lost', error.message];
@@ -14,7 +17,10 @@ export function errorOfFailedCommit([code, message]: FailedCommit): Error {
   return code === 'unknown' ? new OutcomeUnknown(message) : DqliteError.fromSqlite(code, message);
 }
 
-/** Checks a value that a client has brought back in a baton. */
+/**
+ * Checks that `value` is a well-formed `FailedCommit`. The value is untrusted, because it comes
+ * from a baton, the token that a libSQL client sends back to continue its session.
+ */
 export function isFailedCommit(value: unknown): value is FailedCommit {
   if (!Array.isArray(value) || typeof value[1] !== 'string') return false;
   return Number.isInteger(value[0]) || value[0] === 'lost' || value[0] === 'unknown';

@@ -1,15 +1,19 @@
 import type { ClientSession } from './client-session.ts';
 
-/** How many texts are remembered, and how long they may be. */
+/** Bounds on the number of cached statements and on the length of each. */
 const MAX_TEXTS = 1000;
 const MAX_TEXT_LENGTH = 2000;
 
-/** The names of parameters by SQL text. They follow from the text alone, so SQLite is asked once. */
+/**
+ * Caches parameter names by SQL string. They depend only on the SQL, so SQLite has to be asked only
+ * once.
+ */
 const known = new Map<string, readonly string[]>();
 
 /**
- * The names of the parameters of a statement, with the character before them. A parameter without a name has an empty one.
- * @throws as `ClientSession.run`
+ * Returns the names of a statement's parameters, including their prefix characters. An anonymous
+ * parameter has an empty name.
+ * @throws the same errors as `ClientSession.run`
  */
 export async function parameterNames(
   session: ClientSession,

@@ -1,14 +1,17 @@
 import type { ResponseOf } from '../protocol/responses.ts';
 
-/** The state of a client's SQL connection beside an open transaction: see the message `sessionState`. */
+/**
+ * The state of a client's SQL connection, apart from any open transaction. See the `sessionState`
+ * message.
+ */
 export type SessionState = Omit<ResponseOf<'sessionState'>, 'kind'> & {
-  /** The last statement was a COMMIT that failed and ended its transaction. */
+  /** Set if the last statement was a COMMIT that failed and ended its transaction. */
   readonly failedCommit?: FailedCommit;
 };
 
 /**
- * The error of a failed COMMIT as plain data. A retry must get the same error, and it may reach
- * another session or another server.
+ * The error of a failed COMMIT, as plain data. A retry must get the same error, even if it reaches
+ * a different session or server.
  */
 export type FailedCommit = readonly [code: number | 'lost' | 'unknown', message: string];
 

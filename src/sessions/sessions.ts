@@ -5,12 +5,12 @@ import type { Links } from './links.ts';
 /** The pools from which each `ClientSession` of a front end borrows. */
 export interface Sessions {
   readonly leader: LeaderSessions;
-  /** For reads of clients that have no session on the leader. */
+  /** Serves the reads of clients that have no session on the leader. */
   readonly follower: FollowerSessions;
   readonly maxStatementBytes: number;
 }
 
-/** Makes the pools of one front end. */
+/** Creates the session pools of one front end. */
 export function createSessions(links: Links, maxStatementBytes: number): Sessions {
   return {
     leader: new LeaderSessions(links),

@@ -1,12 +1,15 @@
 import { firstKeyword, leadingTokens, onlyReads, pragmaOf } from '../base/sql-kinds.ts';
 import { storedPragmas } from '../base/sql-pragmas.ts';
 
-/** Pragmas that may change the database in every form. */
+/** The pragmas that can modify the database with or without an argument. */
 const writingPragmas: ReadonlySet<string> = new Set(['incremental_vacuum', 'optimize']);
 
 const otherControlWords: ReadonlySet<string> = new Set(['BEGIN', 'ROLLBACK', 'SAVEPOINT']);
 
-/** Whether a statement may change the database. False only when its text leaves no doubt. */
+/**
+ * Returns true if a statement may modify the database. It returns false only if the SQL clearly
+ * rules that out.
+ */
 export function mayWrite(sql: string): boolean {
   if (onlyReads(sql) || otherControlWords.has(firstKeyword(sql))) return false;
   const pragma = pragmaOf(sql);
@@ -16,10 +19,16 @@ export function mayWrite(sql: string): boolean {
   return writingPragmas.has(name) || (argument !== undefined && isStored);
 }
 
-/** BEGIN TRANSACTION READONLY */
+/**
+ * How many tokens to examine. The longest form, BEGIN TRANSACTION READONLY, has three, and reading
+ * a fourth detects any trailing text.
+ */
 const MAX_TOKENS_OF_BEGIN = 4;
 
-/** Whether a statement begins one of libSQL's transactions that only read. SQLite would take READONLY for a name, or for a mistake. */
+/**
+ * Returns true if a statement begins a libSQL read-only transaction. SQLite itself would treat
+ * READONLY as a transaction name or a syntax error.
+ */
 export function beginsReadOnly(sql: string): boolean {
   if (firstKeyword(sql) !== 'BEGIN') return false;
   const words = leadingTokens(sql, MAX_TOKENS_OF_BEGIN).slice(1);

@@ -6,8 +6,9 @@ import { runOwn } from './own-sql.ts';
 const failedForeignKey = 787;
 
 /**
- * Lists the child tables, each with the ids of the foreign keys that column ?2 of table ?1 takes
- * part in, as child or as parent. Generated columns count too, because they may depend on it.
+ * Lists the child tables, each with the ids of the foreign keys that involve column ?2 of table ?1
+ * on either the child or the parent side. Generated columns are included, because they may depend
+ * on that column.
  */
 const affectedKeys = `
   WITH changed AS MATERIALIZED (
@@ -21,9 +22,9 @@ const affectedKeys = `
   GROUP BY child.name`;
 
 /**
- * Checks the foreign keys that a new definition of a column can affect. Deferred ones are checked
- * at once as well, because COMMIT only knows of violations that SQLite has counted itself.
- * @throws DqliteError for a row without a parent, or a parent key that has lost its unique index
+ * Checks the foreign keys that redefining a column can affect. Even deferred constraints are
+ * checked immediately, because COMMIT detects only the violations that SQLite itself has counted.
+ * @throws DqliteError if a row has no parent, or a parent key has lost its unique index
  */
 export function checkForeignKeys(connection: CoreConnection, table: string, column: string): void {
   for (const [child, ids] of runOwn(connection, affectedKeys, table, column)) {

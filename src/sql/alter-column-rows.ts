@@ -2,12 +2,12 @@ import type { CoreConnection } from './engines/core.ts';
 import { quotedName, runOwn, sqlError } from './own-sql.ts';
 import { rowidNameOf } from './table-rowid.ts';
 
-/** Holds the rows meanwhile. It is temporary, so the database does not grow by a copy. */
+/** The staging table for the rows. It is temporary so that the copy does not grow the database. */
 const holding = 'temp.dqlited_altered_rows';
 
 /**
- * Empties a table of the main database, calls `whileEmpty`, and inserts the rows again with their
- * rowids. The caller provides the savepoint, and switches off foreign keys and triggers.
+ * Empties a table in the main database, calls `whileEmpty`, and reinserts the rows with their
+ * original rowids. The caller must open a savepoint and disable foreign keys and triggers.
  * @throws DqliteError
  */
 export function rewriteRows(
@@ -19,19 +19,22 @@ export function rewriteRows(
   const columns = storedColumnsOf(connection, table);
   const restoreTriggers = dropTemporaryTriggers(connection, table);
   const restoreSequence = saveSequence(connection, table);
-  // Columns without a type keep every value exactly as it is.
+  // Declare the staging columns without a type, so that they store every value unchanged.
   runOwn(connection, `CREATE TABLE ${holding} (${columns.map((_, i) => `c${i}`).join()})`);
   runOwn(connection, `INSERT INTO ${holding} SELECT ${columns.join()} FROM ${name} NOT INDEXED`);
   runOwn(connection, `DELETE FROM ${name}`);
   whileEmpty();
-  // OR ABORT overrides ON CONFLICT clauses, which would drop or replace rows silently.
+  // OR ABORT overrides any ON CONFLICT clauses, which would silently drop or replace rows.
   runOwn(connection, `INSERT OR ABORT INTO ${name} (${columns.join()}) SELECT * FROM ${holding}`);
   runOwn(connection, `DROP TABLE ${holding}`);
   restoreSequence();
   restoreTriggers();
 }
 
-/** What an INSERT must list to recreate a row: the rowid, and all but the generated columns. */
+/**
+ * Returns the columns that an INSERT must list to recreate a row: the rowid and every column that
+ * is not generated.
+ */
 function storedColumnsOf(connection: CoreConnection, table: string): string[] {
   const all = runOwn(connection, "SELECT name, hidden FROM pragma_table_xinfo(?, 'main')", table);
   const columns = all.filter(([, hidden]) => hidden === 0n).map(([n]) => quotedName(String(n)));
@@ -44,7 +47,10 @@ function storedColumnsOf(connection: CoreConnection, table: string): string[] {
   );
 }
 
-/** SQLite fires temporary triggers even when triggers are off. The result creates them again. */
+/**
+ * Drops the table's temporary triggers, which SQLite fires even when triggers are disabled. Returns
+ * a function that recreates them.
+ */
 function dropTemporaryTriggers(connection: CoreConnection, table: string): () => void {
   const query = `SELECT name, sql FROM temp.sqlite_master
     WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE ORDER BY rowid`;
@@ -53,14 +59,18 @@ function dropTemporaryTriggers(connection: CoreConnection, table: string): () =>
     runOwn(connection, `DROP TRIGGER temp.${quotedName(String(name))}`);
   }
   return () => {
-    // The schema stores each of them as "CREATE TRIGGER name".
+    // The schema stores a temporary trigger as "CREATE TRIGGER name", so the TEMP keyword has to be
+    // added back.
     for (const [, sql] of triggers) {
       runOwn(connection, `CREATE TEMP ${String(sql).slice('CREATE '.length)}`);
     }
   };
 }
 
-/** An INSERT may create or raise the counter of AUTOINCREMENT. The result undoes that. */
+/**
+ * Saves the table's AUTOINCREMENT counter, which an INSERT may create or advance. Returns a
+ * function that restores it.
+ */
 function saveSequence(connection: CoreConnection, table: string): () => void {
   if (!connection.holds("SELECT 1 FROM main.sqlite_master WHERE name = 'sqlite_sequence'")) {
     return () => {};

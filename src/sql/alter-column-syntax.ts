@@ -6,14 +6,17 @@ export interface ColumnChange {
   readonly schema: string | undefined;
   readonly table: string;
   readonly column: string;
-  /** The name with which the definition begins. */
+  /** The column name at the start of the new definition. */
   readonly newName: string;
   readonly definition: string;
-  /** The place behind the statement. */
+  /** The offset just past the statement. */
   readonly tail: number;
 }
 
-/** Undefined: the first statement from `offset` on is something else, or its definition is more than that of one column. */
+/**
+ * Parses an ALTER COLUMN statement at `offset`. Returns undefined if it is some other statement, or
+ * if the text after TO is more than a single column definition.
+ */
 export function columnChangeOf(sql: Uint8Array, offset: number): ColumnChange | undefined {
   const lexer = atFirstToken(sql, offset);
   const next = (): string => (lexer.next() ? lexer.unquoted() : '');
@@ -25,7 +28,8 @@ export function columnChangeOf(sql: Uint8Array, offset: number): ColumnChange | 
   if (!lexer.is('ALTER') || !lexer.next()) return undefined;
   let column = lexer.unquoted();
   const mayBeKeyword = lexer.is('COLUMN');
-  // In `ALTER column TO …` the word is the name of the column.
+  // The keyword COLUMN is optional. If the word "column" is directly followed by TO, it is the name
+  // of the column rather than the keyword.
   if (lexer.next() && mayBeKeyword && !lexer.is('TO')) {
     column = lexer.unquoted();
     lexer.next();
@@ -40,7 +44,10 @@ export function columnChangeOf(sql: Uint8Array, offset: number): ColumnChange | 
   return { schema: isQualified ? first : undefined, table, column, newName, definition, tail };
 }
 
-/** Where the definition of a column stands in a CREATE TABLE. @param position of the column, from 0 on */
+/**
+ * Locates a column's definition in a CREATE TABLE statement.
+ * @param position the zero-based index of the column
+ */
 export function placeOfColumn(
   create: string,
   position: number,
@@ -55,7 +62,10 @@ export function placeOfColumn(
   }
 }
 
-/** Moves from the first token of a definition to the comma, parenthesis or semicolon behind it. Returns the end of its last token. */
+/**
+ * Advances from the first token of a definition to the comma, parenthesis or semicolon that follows
+ * it. Returns the end offset of the definition's last token.
+ */
 function endOfDefinition(lexer: SqlLexer): number {
   let { end } = lexer;
   for (let depth = 0; lexer.next() && lexer.kind !== 'semicolon'; end = lexer.end) {

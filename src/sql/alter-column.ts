@@ -18,15 +18,19 @@ import { isFailedConstraint } from './sqlite-failures.ts';
  * the same table instead leaves its indexes, triggers, views and statistics in place.
  */
 
-// https://www.sqlite.org/c3ref/c_dbconfig_defensive.html
+// Option codes for `sqlite3_db_config`: https://www.sqlite.org/c3ref/c_dbconfig_defensive.html
 const option = { foreignKeys: 1002, triggers: 1003 } as const;
 
-/** Changes a column, completely or not at all. @throws DqliteError */
+/**
+ * Redefines a column atomically.
+ * @throws DqliteError
+ */
 export function alterColumn(connection: CoreConnection, change: ColumnChange): void {
   const { core, pointer } = connection;
   const counts = connection.counts();
   const hasForeignKeys = connection.holds('PRAGMA foreign_keys');
-  // The rows keep their meaning, so no cascade or trigger may act on their removal and return.
+  // Disable foreign keys and triggers. Changing the column deletes and reinserts the table's rows,
+  // but they are logically unchanged, so that must not fire cascades or triggers.
   core.build.configure(pointer, option.foreignKeys, 0);
   core.build.configure(pointer, option.triggers, 0);
   try {
@@ -54,7 +58,10 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
   }
 }
 
-/** Gives an empty table another CREATE TABLE. @throws DqliteError */
+/**
+ * Replaces the CREATE TABLE statement of an empty table.
+ * @throws DqliteError
+ */
 function replaceSchema(
   connection: CoreConnection,
   table: string,
@@ -68,18 +75,21 @@ function replaceSchema(
     const update = "UPDATE main.sqlite_master SET sql = ? WHERE type = 'table' AND name = ?";
     runOwn(connection, update, create, table);
   } finally {
-    // This also restores the client's own setting of writable_schema.
+    // Discarding the cached schema also restores the client's own setting of writable_schema.
     if (!connection.core.broken) connection.forgetSchema();
   }
-  // Setting the version makes SQLite discard its parsed schema at any later rollback. It must come
-  // after forgetSchema, which clears that mark.
+  // Setting the schema version makes SQLite discard its parsed schema on any later rollback. This
+  // must come after `forgetSchema`, which would cancel that effect.
   runOwn(connection, `PRAGMA main.schema_version=${Number(version) + 1}`);
   if (!hasKeys(connection, table, keys)) throw needsRebuild(column);
 }
 
-/** The name of the table as the schema has it, and its CREATE TABLE. @throws DqliteError */
+/**
+ * Looks up the table's canonical name and its CREATE TABLE statement.
+ * @throws DqliteError
+ */
 function tableOf(connection: CoreConnection, { schema, table }: ColumnChange) {
-  // A temporary table hides another one of the same name.
+  // Sort `temp` first, because a temporary table shadows any other table of the same name.
   const query = `SELECT schema, name, type FROM pragma_table_list(?1) WHERE ?2 = '' OR schema = ?2 COLLATE NOCASE
     ORDER BY schema <> 'temp', schema <> 'main'`;
   const [foundIn, name, type] = runOwn(connection, query, table, schema ?? '')[0] ?? [];
@@ -97,7 +107,11 @@ function tableOf(connection: CoreConnection, { schema, table }: ColumnChange) {
   return { table: name, create: String(create) };
 }
 
-/** The CREATE TABLE with the new definition, which SQLite has compiled once. @throws DqliteError */
+/**
+ * Returns the CREATE TABLE statement with the new column definition, after checking that SQLite can
+ * compile it.
+ * @throws DqliteError
+ */
 function changedSchema(
   connection: CoreConnection,
   table: string,
@@ -120,7 +134,8 @@ function changedSchema(
   try {
     runOwn(connection, trialOf(connection, table, changed));
   } catch (error) {
-    // The place of the mistake is not one in the client's text.
+    // Drop the error position, because it refers to the generated CREATE TABLE statement rather
+    // than to the client's SQL.
     throw error instanceof DqliteError
       ? DqliteError.restored(error.code, error.wire, error.message)
       : error;
@@ -128,9 +143,15 @@ function changedSchema(
   return changed;
 }
 
-/** A statement that compiles the definition as a temporary table, under its own name if that is free. */
+/**
+ * Returns an EXPLAIN CREATE TEMP TABLE statement for the new table definition. Compiling it
+ * validates the definition without creating anything. It uses the table's original name, unless a
+ * temporary table already has that name.
+ */
 function trialOf(connection: CoreConnection, table: string, create: string): string {
-  // The schema has each table as "CREATE TABLE name". A CHECK may qualify a column with that name.
+  // Skip past the table name in the stored SQL, which always starts with "CREATE TABLE name". The
+  // trial table reuses that name if possible, because a CHECK constraint may qualify a column with
+  // it.
   const lexer = new SqlLexer(create, 'CREATE TABLE '.length);
   lexer.next();
   const taken = 'SELECT 1 FROM temp.sqlite_schema WHERE name = ? COLLATE NOCASE';
@@ -139,7 +160,9 @@ function trialOf(connection: CoreConnection, table: string, create: string): str
   return `EXPLAIN CREATE TEMP TABLE ${quotedName(name)}${create.slice(lexer.end)}`;
 }
 
-/** The keys, generated columns and automatic indexes of a table, as a text to compare. */
+/**
+ * Serializes a table's keys, generated columns and automatic indexes to a string for comparison.
+ */
 function keysOf(connection: CoreConnection, table: string): string {
   const columns = "SELECT pk, hidden FROM pragma_table_xinfo(?, 'main')";
   const indexes = `SELECT list.name, list.origin, info.cid
@@ -155,7 +178,8 @@ function hasKeys(connection: CoreConnection, table: string, keys: string): boole
   try {
     return keysOf(connection, table) === keys;
   } catch (error) {
-    // SQLite finds an automatic index that the new definition does not ask for.
+    // SQLite reports corruption if the schema contains an automatic index that the new table
+    // definition does not require.
     if (error instanceof DqliteError && (error.wire & 0xff) === malformedSchema) return false;
     throw error;
   }

@@ -1,16 +1,17 @@
 import type { WasmMemory } from './engines/wasm-memory.ts';
 
-// Action codes: https://www.sqlite.org/c3ref/c_alter_table.html. Answers: https://www.sqlite.org/c3ref/c_deny.html
+// Action codes: https://www.sqlite.org/c3ref/c_alter_table.html. Return codes:
+// https://www.sqlite.org/c3ref/c_deny.html
 const action = { delete: 9, insert: 18, pragma: 19, update: 23, attach: 24 } as const;
 const allow = 0;
 export const deny = 1;
 
-/** `setter`: the pragma is refused when it sets a value. `always`: it is refused in every form. */
+/** `setter` denies a pragma only when it sets a value. `always` denies it in every form. */
 type Refusal = 'setter' | 'always';
 
 /**
- * Pragmas that clients may not use on temporary databases. On the main database this server answers these pragmas itself
- * (connection-pragmas.ts), and SQLite does not execute them.
+ * Pragmas that clients may not use on temporary databases. On the main database, the server
+ * emulates them (see connection-pragmas.ts) and SQLite never executes them.
  */
 const refusedPragmas: Readonly<Record<string, Refusal>> = {
   journal_mode: 'setter',
@@ -21,19 +22,23 @@ const refusedPragmas: Readonly<Record<string, Refusal>> = {
   busy_timeout: 'always',
   read_uncommitted: 'always',
   locking_mode: 'always',
-  // All clients share the memory for page caches.
+  // Clients may not resize the page cache, because its memory is shared by all of them.
   cache_size: 'setter',
 };
 
 /** Pragmas that limit the memory of the whole engine, which all clients share. */
 const refusedSettings: ReadonlySet<string> = new Set(['hard_heap_limit', 'soft_heap_limit']);
 
-/** A virtual table whose rows are the pages of the database file. A client could damage the database with it. */
+/**
+ * A virtual table that exposes the raw pages of the database file. Writing to it could corrupt the
+ * database.
+ */
 const rawPageTable = 'sqlite_dbpage';
 
 /**
- * Decides what a client's statement may do: the authorizer callback of SQLite, which calls it while it compiles a statement.
- * `first` and `second` point to the arguments of the action, and `database` to the name of the schema; each may be 0.
+ * The authorizer callback, which SQLite calls during compilation to check whether a client's
+ * statement may perform an action. `first` and `second` point to the action's arguments, and
+ * `database` to the schema name. Any of these pointers may be 0.
  */
 export function authorize(
   memory: WasmMemory,
@@ -46,7 +51,8 @@ export function authorize(
     case action.pragma:
       return pragmaRefused(memory, first, second, database) ? deny : allow;
     case action.attach:
-      // Only temporary databases, whose name is ''. For a name that is an expression or a parameter `first` is 0.
+      // Allow only temporary databases, whose file name is ''. `first` is 0 if the name is an
+      // expression or a parameter.
       return first !== 0 && memory.bytes[first] === 0 ? allow : deny;
     case action.insert:
     case action.update:
@@ -57,7 +63,7 @@ export function authorize(
   }
 }
 
-/** Whether the arguments of the authorizer callback are those of this pragma. */
+/** Returns true if the authorizer's arguments describe the pragma `name`. */
 export function isPragma(memory: WasmMemory, code: number, first: number, name: string): boolean {
   return code === action.pragma && text(memory, first) === name;
 }

@@ -4,25 +4,32 @@ import type { PragmaAnswer } from '../vfs/files/vfs.ts';
 
 type Value = number | string;
 
-/** How this server answers a pragma instead of SQLite. */
+/** Describes how the server emulates a pragma. */
 interface Presented {
-  /** The value on a new connection. Undefined: SQLite answers `PRAGMA name`, and this server only `PRAGMA name = x`. */
+  /**
+   * The value on a new connection. If undefined, SQLite handles `PRAGMA name`, and the server only
+   * intercepts `PRAGMA name = x`.
+   */
   readonly value?: Value;
-  /** Converts an argument to the value that SQLite would have then. Undefined: the value never changes. */
+  /**
+   * Converts an argument to the value that SQLite would store. If undefined, the value never
+   * changes.
+   */
   readonly set?: (argument: string) => Value;
-  /** `PRAGMA name = argument` has a row with the new value, too. */
+  /** True if `PRAGMA name = argument` also returns a row with the new value. */
   readonly confirms?: boolean;
-  /** The name of the column. Default: the name of the pragma. */
+  /** The name of the result column. Defaults to the name of the pragma. */
   readonly column?: string;
 }
 
 /**
- * Pragmas that this server answers instead of SQLite.
+ * Pragmas that the server emulates instead of passing them to SQLite.
  *
- * SQLite runs with unusual settings here: a rollback journal in memory, a small page cache (all pages are in memory anyway),
- * and limited space for temporary files. Clients see the settings of a usual connection in WAL mode instead. Many programs set
- * some of them when they connect: the new value is remembered and has no other effect, because this server is responsible for
- * durability and locking.
+ * SQLite runs with unusual settings here: an in-memory rollback journal, a small page cache (all
+ * pages are in memory anyway), and limited space for temporary files. Clients are shown the
+ * settings of a typical WAL-mode connection instead. Many programs set some of these pragmas when
+ * they connect. The new value is remembered but has no other effect, because the server is
+ * responsible for durability and locking.
  */
 export const presentedPragmas: Readonly<Record<string, Presented>> = {
   journal_mode: { value: 'wal', confirms: true },
@@ -39,31 +46,36 @@ export const presentedPragmas: Readonly<Record<string, Presented>> = {
   page_size: {},
   cache_size: { value: -2000, set: integer },
   temp_store: { value: 0, set: temporaryStore },
-  // SQLite does not know this pragma when it is built without UTF-16.
+  // SQLite omits this pragma when it is built without UTF-16 support.
   encoding: { value: 'UTF-8' },
 };
 
-/** The answer to `PRAGMA wal_checkpoint`: success, with an empty write-ahead log. */
+/** The result of `PRAGMA wal_checkpoint`: success, with an empty write-ahead log. */
 const checkpointed: PresentedRow = { busy: 0, log: 0, checkpointed: 0 };
 
-/** One row: values by the names of their columns. */
+/** A result row, keyed by column name. */
 export type PresentedRow = Readonly<Record<string, Value>>;
 
-/** The result of a pragma that this server answers. */
+/** The result of an emulated pragma. */
 export interface PresentedAnswer {
-  /** Undefined: the result has no row. */
+  /** Undefined if the pragma returns no row. */
   readonly row: PresentedRow | undefined;
-  /** See `Statement.confirms`. */
+  /**
+   * True if the pragma set a value and its row merely echoes that value. See `Statement.confirms`.
+   */
   readonly confirms: boolean;
 }
 
-/** Answers pragmas of one SQL connection, and remembers the values that its client has set. */
+/** Emulates pragmas for one SQL connection, and remembers the values that its client has set. */
 export class PresentedPragmas {
   readonly #values = new Map<string, Value>();
-  /** The answer to the last pragma. Undefined: SQLite answers it. */
+  /** The result of the last pragma, or undefined if it was left to SQLite. */
   answered: PresentedAnswer | undefined;
 
-  /** SQLite calls this while it compiles `PRAGMA name` or `PRAGMA name = argument`. Undefined: SQLite handles the pragma. */
+  /**
+   * Called by SQLite while it compiles `PRAGMA name` or `PRAGMA name = argument`. Returns undefined
+   * to let SQLite handle the pragma.
+   */
   answer(file: MainFile, name: string, argument: string | undefined): PragmaAnswer | undefined {
     this.answered = undefined;
     if (name === 'delete_database') return this.#deleteDatabase(file);
@@ -85,8 +97,8 @@ export class PresentedPragmas {
   }
 
   /**
-   * Marks the transaction: its commit deletes the database. If the transaction writes something afterwards, the mark has no
-   * effect. C dqlite does the same.
+   * Marks the transaction so that committing it deletes the database. As in C dqlite, the mark is
+   * ignored if the transaction writes anything afterwards.
    */
   #deleteDatabase(file: MainFile): PragmaAnswer {
     const { transaction } = file;
@@ -107,7 +119,10 @@ function integer(argument: string): number {
   return Number.parseInt(argument, 10) | 0;
 }
 
-/** The number of a level of `PRAGMA synchronous`. An unknown name means NORMAL, as in SQLite. */
+/**
+ * Converts an argument of `PRAGMA synchronous` to its numeric level. As in SQLite, an unknown name
+ * means NORMAL.
+ */
 function safetyLevel(argument: string): number {
   const names: Readonly<Record<string, number>> = { off: 0, no: 0, false: 0, full: 2, extra: 3 };
   if (!/^\d/.test(argument)) return names[argument.toLowerCase()] ?? 1;

@@ -9,10 +9,12 @@ import type { CoreConnection } from './engines/core.ts';
 import { quotedName } from './own-sql.ts';
 import { isDeterministic } from './sqlite-failures.ts';
 
-/** Pages that are copied in one step: about a tenth of a millisecond. */
+/** The number of pages copied per step, which takes about a tenth of a millisecond. */
 const pagesPerStep = 64;
 
-/** Reads the state of a connection. No statement of it may be running, and no transaction may be open. */
+/**
+ * Captures the state of a connection, which must have no running statement and no open transaction.
+ */
 export function* readState(connection: CoreConnection): InSteps<ConnectionState> {
   const { customized, hasTemporary, settings } = connection;
   const temporary: TemporaryDatabase[] = [];
@@ -35,13 +37,14 @@ export function* readState(connection: CoreConnection): InSteps<ConnectionState>
   return { customized, settings, temporary };
 }
 
-/** Gives a connection this state. No transaction may be open. */
+/** Applies a captured state to a connection, which must have no open transaction. */
 export function* writeState(
   connection: CoreConnection,
   { customized, settings, temporary }: ConnectionState,
 ): InSteps<void> {
   const { uses } = connection;
-  // The copies pass by the authorizer, which would note them.
+  // Set these flags explicitly, because copying a database bypasses the authorizer that normally
+  // sets them.
   uses.customized ||= customized;
   uses.hasTemporary ||= temporary.length > 0;
   if (uses.hasTemporary) yield* writeTemporary(connection, temporary);
@@ -49,7 +52,7 @@ export function* writeState(
   uses.changed = false;
 }
 
-/** Makes the settings that the connection does not have yet. */
+/** Applies the settings that the connection does not have yet. */
 export function applySettings(connection: CoreConnection, settings: Settings): void {
   for (const setting of settings) {
     if (connection.settings.includes(setting)) continue;
@@ -57,7 +60,9 @@ export function applySettings(connection: CoreConnection, settings: Settings): v
       if (isOnlyCompiled(setting)) compile(connection, setting)?.finalize();
       else run(connection, setting);
     } catch (error) {
-      // A setting is noted before SQLite looks at it. Then the client has got this error, too.
+      // Ignore a setting that SQLite rejects. Settings are recorded before SQLite validates them,
+      // so the list may contain invalid ones, and the client already received the error when it
+      // issued the pragma.
       const isRefused = error instanceof DqliteError && error.code === 'mayOnlyRead';
       if (!isRefused && !isDeterministic(error)) throw error;
     }
@@ -90,8 +95,9 @@ function* writeTemporary(
 }
 
 /**
- * Attaches a database that can take a copy. After a write that was interrupted, SQLite cannot change the page size of one that is still empty. So it
- * is attached again.
+ * Attaches a database that will be the target of a copy. If the database is already attached but
+ * still empty, it is detached and attached again. An interrupted write may have fixed its page
+ * size, which SQLite could then not change to match the source.
  */
 function attach(connection: CoreConnection, name: string, isPresent: boolean): void {
   if (isPresent && !isUnwritten(connection, name)) return;
@@ -108,13 +114,13 @@ function isUnwritten(connection: CoreConnection, name: string): boolean {
   }
 }
 
-/** A database of a connection. */
+/** Identifies one database on a connection. */
 interface Place {
   readonly connection: CoreConnection;
   readonly name: string;
 }
 
-/** Copies a whole database with SQLite's backup interface. */
+/** Copies a whole database using SQLite's backup API. */
 function* copyDatabase(from: Place, to: Place): InSteps<void> {
   const { core } = to.connection;
   const backup = core.startBackup(from, to);
@@ -149,7 +155,7 @@ function* slices(pages: Uint8Array): Iterable<Uint8Array> {
   for (let at = 0; at < pages.length; at += pageBytes) yield pages.subarray(at, at + pageBytes);
 }
 
-/** The names of all databases of a connection but the main one. */
+/** Returns the names of all databases on a connection except `main`. */
 function temporaryNames(connection: CoreConnection): string[] {
   const names: string[] = [];
   const { statement } = connection.prepare(Buffer.from('PRAGMA database_list'));

@@ -19,7 +19,10 @@ export function detailsOf(statement: Statement): StatementDetails {
   };
 }
 
-/** A statement that is compiled only on SQL threads. The main thread never steps it. */
+/**
+ * The main thread's placeholder for a statement that is compiled only on SQL threads. It describes
+ * the statement, but cannot be stepped.
+ */
 export class RemoteStatement implements Statement {
   readonly sql: Uint8Array;
   readonly details: StatementDetails;

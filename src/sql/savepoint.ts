@@ -2,8 +2,9 @@ import type { Connection, Statement } from './engine.ts';
 import { isFailedConstraint } from './sqlite-failures.ts';
 
 /**
- * Makes a writing statement undoable. A statement with RETURNING may turn out to be refused after it has written; outside
- * of a transaction SQLite would commit what it wrote.
+ * Wraps a write in a savepoint so that it can be undone. The server may reject a statement with
+ * RETURNING after it has already written, for example because its rows are too large. Outside a
+ * transaction, SQLite would otherwise commit those changes.
  */
 export class Savepoint {
   readonly #connection: Connection;
@@ -14,8 +15,9 @@ export class Savepoint {
   }
 
   /**
-   * Runs `work`. What it wrote stays when it returns, and is undone when it throws. After a failed constraint SQLite has decided
-   * that itself: ON CONFLICT FAIL keeps the earlier rows. All statements must be reset.
+   * Runs `work`, keeping its changes if it returns and undoing them if it throws. The exception is
+   * a constraint violation: any changes that SQLite has kept are left in place, because ON CONFLICT
+   * FAIL must preserve the earlier rows. All statements must have been reset.
    */
   run<T>(work: () => T): T {
     this.#run('SAVEPOINT dqlited');
@@ -32,7 +34,8 @@ export class Savepoint {
   }
 
   #keep(): void {
-    // After some errors SQLite has already rolled back everything, the savepoint too.
+    // There is nothing to undo if no transaction is open. After some errors, SQLite has already
+    // rolled back everything, including the savepoint.
     if (this.#connection.autocommit) return;
     try {
       this.#run('RELEASE dqlited');

@@ -4,7 +4,10 @@ import type { PresentedAnswer } from './connection-pragmas.ts';
 import { valueByValue } from './connection-statement.ts';
 import { type Statement, type StorageClass, storageClass } from './engine.ts';
 
-/** A statement that this server runs in the place of SQLite: a pragma with at most one row, or a write without rows. */
+/**
+ * A statement that the server executes instead of SQLite: either a pragma with at most one row, or
+ * a write that returns no rows.
+ */
 export class ServerStatement implements Statement {
   #shape: RowShape | undefined;
   readonly memoryBytes = 0;
@@ -23,7 +26,7 @@ export class ServerStatement implements Statement {
   readonly #write: (() => void) | undefined;
   #stepped = false;
 
-  /** @param action the answer to a pragma, or what the step of a write does */
+  /** @param action the result of a pragma, or a function that performs the write */
   constructor(sql: Uint8Array, action: PresentedAnswer | (() => void)) {
     const isWrite = typeof action === 'function';
     const { row = {}, confirms } = isWrite ? { confirms: false } : action;

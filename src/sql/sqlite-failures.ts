@@ -12,17 +12,26 @@ const baseCode = {
   mismatch: 20,
 };
 
-/** SQLITE_CONSTRAINT. The statement may have left a part of its changes: ON CONFLICT FAIL. */
+/**
+ * Returns true for SQLITE_CONSTRAINT. With ON CONFLICT FAIL, the statement may have left partial
+ * changes.
+ */
 export function isFailedConstraint(error: unknown): error is DqliteError {
   return baseCodeOf(error) === baseCode.constraint;
 }
 
-/** SQLITE_CORRUPT, which a virtual table also reports when its shadow tables are inconsistent. */
+/**
+ * Returns true for SQLITE_CORRUPT, which a virtual table also reports when its shadow tables are
+ * inconsistent.
+ */
 export function isCorruption(error: unknown): boolean {
   return baseCodeOf(error) === baseCode.corrupt;
 }
 
-/** The failure follows from the statement and the data alone, and not from locks, memory or interrupts: it comes again. */
+/**
+ * Returns true if the error depends only on the statement and the data, not on locks, memory or
+ * interrupts, and would therefore recur on replay.
+ */
 export function isDeterministic(error: unknown): boolean {
   if (error instanceof DqliteError && error.code === 'valueTooLarge') return true;
   const code = baseCodeOf(error);
@@ -41,21 +50,28 @@ const independentOfData: ReadonlySet<ErrorName | 'sqlite'> = new Set([
   'wrongParameters',
 ]);
 
-/** The statement was refused before it ran, so the failure says nothing about the database. */
+/**
+ * Returns true if the statement was rejected before it ran, so that the error reveals nothing about
+ * the database.
+ */
 export function isIndependentOfData({ code }: DqliteError): boolean {
   return independentOfData.has(code);
 }
 
 /**
- * For an error that has ended a transaction: whether SQLite would have rolled back without this
- * server, too, as it does for ON CONFLICT ROLLBACK. Limits and interrupts are the server's doing.
+ * Given an error that ended a transaction, returns whether plain SQLite would have rolled back too,
+ * as it does for ON CONFLICT ROLLBACK. Limits and interrupts are caused by the server, and do not
+ * count.
  */
 export function isSqliteRollback(error: DqliteError): boolean {
   const code = baseCodeOf(error);
   return code !== undefined && code !== baseCode.interrupt && code !== baseCode.busy;
 }
 
-/** Whether a statement may have failed only because of `Connection.confined`. */
+/**
+ * Returns true if the error may be due only to the lower limits on argument and pattern length that
+ * apply on the main thread (see `Connection.confined`).
+ */
 export function exceedsConfinement(error: unknown): boolean {
   if (!(error instanceof DqliteError)) return false;
   return (error.wire & 0xff) === baseCode.tooBig || error.message.endsWith('pattern too complex');
@@ -65,7 +81,7 @@ function baseCodeOf(error: unknown): number | undefined {
   return error instanceof DqliteError && error.code === 'sqlite' ? error.wire & 0xff : undefined;
 }
 
-/** SQLite's answer to a write on a connection that may only read. */
+/** Returns SQLite's error for a write on a read-only connection. */
 export function readOnlyDatabase(): DqliteError {
   return DqliteError.fromSqlite(baseCode.readOnly, 'attempt to write a readonly database');
 }

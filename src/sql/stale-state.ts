@@ -3,14 +3,15 @@ import { quotedName, runOwn } from './own-sql.ts';
 import { isCorruption, isDeterministic } from './sqlite-failures.ts';
 
 /*
- * SQLite keeps some state from one transaction to the next without checking that it still holds.
- * Our connections outlive their clients, and replay statements to validate them, so they must
- * always answer as a new connection would.
+ * SQLite carries some state from one transaction to the next without checking that it is still
+ * valid. Our connections outlive their clients, and replay statements to validate them, so they
+ * must always behave like a fresh connection.
  */
 
 /**
- * Call this after a statement has failed. If an R*Tree has a node open while SQLite rolls back,
- * the read transaction stays open, and the next BEGIN would continue on its old snapshot.
+ * Releases a snapshot that a failed statement has left behind. If an R*Tree has a node open while
+ * SQLite rolls back, the read transaction stays open, and the next BEGIN would otherwise continue
+ * on its old snapshot.
  */
 export function releaseLeftoverSnapshot(connection: CoreConnection): void {
   const isLeftOver =
@@ -22,19 +23,28 @@ export function releaseLeftoverSnapshot(connection: CoreConnection): void {
   connection.holds('ROLLBACK');
 }
 
-/** Call this before EXPLAIN or one of `schemaPragmas` runs. It makes SQLite compile the statement again, with the schema of the version that it reads. */
+/**
+ * Makes SQLite recompile a statement against the schema of the version that it will read. Call this
+ * before running EXPLAIN or one of `schemaPragmas`.
+ */
 export function refreshSchemaAnswers(connection: CoreConnection): void {
   const hasNoSnapshot =
     !connection.autocommit &&
     connection.concurrent === undefined &&
     connection.transactionState('any') === 'none';
-  // A query compares the schema with the database, but would fix a deferred transaction's snapshot early.
+  // Make SQLite check its cached schema against the database, normally by running a trivial query.
+  // In a deferred transaction that has not read yet, that query would take the snapshot too early,
+  // so discard the cached schema instead.
   if (hasNoSnapshot) connection.forgetSchema();
   else runOwn(connection, 'SELECT 1 FROM main.sqlite_schema WHERE 0');
   connection.core.expireStatements(connection);
 }
 
-/** Call this before one of `integrityPragmas` runs. FTS5 checks its cached index structure when a cursor opens, but not for the pragma. */
+/**
+ * Refreshes the cached structure of the FTS5 indexes. Call this before running one of
+ * `integrityPragmas`, because FTS5 revalidates that cache when a cursor opens, but not for an
+ * integrity check.
+ */
 export function refreshFullTextIndexes(connection: CoreConnection): void {
   const tables = runOwn(
     connection,
@@ -44,7 +54,7 @@ export function refreshFullTextIndexes(connection: CoreConnection): void {
     try {
       runOwn(connection, `SELECT 1 FROM main.${quotedName(String(name))} WHERE rowid = 0`);
     } catch (error) {
-      // The check itself reports a table that cannot be read.
+      // Ignore an unreadable table here, since the integrity check itself will report it.
       if (!isDeterministic(error) && !isCorruption(error)) throw error;
     }
   }

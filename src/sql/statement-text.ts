@@ -4,20 +4,22 @@ import { endOfStatement } from '../base/sql-statements.ts';
 export { isBlankFrom } from '../base/sql-statements.ts';
 
 /**
- * The limit for nested parentheses. Earlier versions of SQLite allowed about a hundred. The builds that this server uses have
- * no limit, and more than 2000 nested subqueries would exhaust the stack.
+ * The maximum depth of nested parentheses. Earlier versions of SQLite allowed about a hundred. The
+ * builds that this server uses have no limit, and more than 2000 nested subqueries would overflow
+ * the stack.
  */
 const maxNesting = 1000;
 
 /**
- * The limit for the words COLLATE and BETWEEN in one statement. Each of them can make an expression one level deeper, and
- * SQLite does not count these levels. About 3000 levels would exhaust the stack.
+ * The maximum number of COLLATE and BETWEEN keywords in one statement. Each can add a level to an
+ * expression without counting toward SQLite's depth limit, and about 3000 levels would overflow the
+ * stack.
  */
 const maxUncounted = 2000;
 
 /**
- * Checks an SQL text against the limits above. Strings and comments do not count. Returns a text that names the exceeded
- * limit, or undefined.
+ * Checks SQL against the limits above, ignoring strings and comments. Returns a description of the
+ * limit that was exceeded, or undefined if there is none.
  */
 export function excessIn(sql: Uint8Array): string | undefined {
   if (sql.length <= maxNesting) return undefined;
@@ -38,7 +40,7 @@ export function excessIn(sql: Uint8Array): string | undefined {
   return undefined;
 }
 
-/** Whether the first statement from `offset` on has more than `limitBytes`. */
+/** Returns true if the statement at `offset` is longer than `limitBytes`. */
 export function isLongerThan(sql: Uint8Array, offset: number, limitBytes: number): boolean {
   const end = offset + limitBytes;
   return sql.length > end && endOfStatement(sql.subarray(0, end), offset) === undefined;

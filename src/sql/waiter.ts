@@ -1,23 +1,29 @@
 import type { DqliteError } from '../base/errors.ts';
 
 /**
- * Gets the outcome of one wait. A function that takes a waiter calls exactly one of its methods, once, and not before the
- * function has returned.
+ * Receives the outcome of one wait. A function that takes a waiter calls exactly one of its methods
+ * exactly once, and never before the function itself has returned.
  */
 export interface Waiter {
   resume(): void;
   fail(error: DqliteError): void;
 }
 
-/** A wait that has begun. */
+/** A wait in progress. */
 export interface Wait {
-  /** A name for the trace, such as "the commit". Undefined: the trace does not show this wait. */
+  /**
+   * A description of the awaited event for the trace, such as "the commit". If undefined, the wait
+   * is not traced.
+   */
   readonly awaited: string | undefined;
-  /** Ends the wait without a call to the waiter. May be called at any time. */
+  /** Cancels the wait without notifying the waiter. May be called at any time. */
   cancel(): void;
 }
 
-/** A wait that its owner ends with `resume` or `fail`. After the first call of these or `cancel`, later calls do nothing. */
+/**
+ * A wait that its owner completes with `resume` or `fail`. Only the first call to `resume`, `fail`
+ * or `cancel` has any effect.
+ */
 export class PendingWait implements Wait {
   readonly awaited: string | undefined;
   #waiter: Waiter | undefined;

@@ -6,7 +6,7 @@ import { describeMissing } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import { OverlaySqlite } from './overlay-sqlite.ts';
 
-// The thread in which SQLite examines a file, while the main thread sends its pages.
+// The worker thread in which SQLite validates a file while the main thread uploads its pages.
 
 const { force, isQuick, name, path } = workerData as ExaminationData;
 const tell = (message: FromExamination): void => parentPort?.postMessage(message);
@@ -22,7 +22,8 @@ async function examine(): Promise<void> {
         `${name} needs ${describeMissing(missing)}, which dqlited lacks: \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it`,
       );
     }
-    // A rebuild could hide damage.
+    // If the file has to be rebuilt with a different page size (`image` is undefined), run the
+    // integrity check first, because a rebuild could mask corruption.
     if (image === undefined) examined.check(isQuick);
     const { file, pageCount } = image ?? examined.rebuild();
     given = file;

@@ -4,7 +4,10 @@ import { OverlaySqlite } from './overlay-sqlite.ts';
 
 let loading: Promise<OverlaySqlite> | undefined;
 
-/** Opens an SQLite file on this thread for `work`, and closes it. @throws as `ExaminedFile` */
+/**
+ * Opens an SQLite file on the current thread, calls `work` with it, and closes it.
+ * @throws the same errors as the `ExaminedFile` constructor
+ */
 export async function examine<T>(path: string, work: (file: ExaminedFile) => T): Promise<T> {
   loading ??= OverlaySqlite.load();
   const [sqlite, real] = await Promise.all([loading, realpath(path)]);

@@ -2,7 +2,10 @@ import { UsageError } from '../base/errors.ts';
 import { examine } from './examine.ts';
 import { DamagedFile } from './examined-file.ts';
 
-/** Runs SQLite's integrity check on a file of any size, on this thread. Returns the first finding. Undefined: the file is sound. */
+/**
+ * Runs SQLite's integrity check on a file of any size, on the current thread. Returns the first
+ * problem found, or undefined if the file is intact.
+ */
 export async function findDamage(path: string): Promise<string | undefined> {
   try {
     await examine(path, (file) => file.check(false));

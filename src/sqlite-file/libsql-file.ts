@@ -2,15 +2,19 @@ import type { Database } from '@sqlite.org/sqlite-wasm';
 import { SqlLexer } from '../base/sql-lexer.ts';
 import { quotedName } from '../formats/sql-names.ts';
 
-/** libSQL keeps the options of its vector indexes here. Only a file that it wrote has this table. */
+/**
+ * The table in which libSQL stores the options of its vector indexes. It exists only in files that
+ * libSQL wrote.
+ */
 const optionsTable = 'libsql_vector_meta_shadow';
 
 /**
- * Removes libSQL's table option RANDOM ROWID, which keeps SQLite from reading the schema at all.
- * The rows keep their rowids. Returns a note for the user about each table.
+ * Removes libSQL's RANDOM ROWID table option, which prevents SQLite from reading the schema at all.
+ * Existing rows keep their rowids. Returns a note for the user about each affected table.
  */
 export function removeRandomRowids(database: Database): string[] {
-  // This lets SQLite read past a schema that it cannot parse.
+  // With `writable_schema`, SQLite skips the schema entries that it cannot parse instead of
+  // failing.
   database.exec('PRAGMA writable_schema=ON');
   const tables = database.selectArrays(
     "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%)%random%rowid%'",
@@ -31,10 +35,12 @@ export function removeRandomRowids(database: Database): string[] {
 }
 
 /**
- * libSQL leaves a vector index empty, and keeps a graph in shadow tables. Here it is an ordinary
- * index with an entry for each row, so it is built anew, and the graph, which nothing would keep
- * up to date, is dropped. Servers have only vectors of 32-bit floats, so an index on another type
- * is dropped too: it would make every write of its column fail. Returns a note for the user about each index.
+ * Converts libSQL's vector indexes, and returns a note for the user about each one.
+ *
+ * libSQL leaves the index itself empty, and stores a graph in shadow tables. In dqlited, a vector
+ * index is an ordinary index with one entry per row. The index is therefore rebuilt, and the graph,
+ * which would go stale, is dropped. The servers support only vectors of 32-bit floats, so an index
+ * on any other type is dropped too: it would make every write to its column fail.
  */
 export function convertVectorIndexes(database: Database): string[] {
   const hasOptions = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?";
@@ -58,8 +64,9 @@ export function convertVectorIndexes(database: Database): string[] {
 }
 
 /**
- * Returns the type of the indexed column, and the statement with the dimensions of that type as an
- * option, which a server adds when it creates the index. Returns undefined for any other index.
+ * Returns the indexed column's type, and the CREATE INDEX statement with that type's dimensions
+ * added as an option, just as a server adds them when it creates the index. Returns undefined if
+ * the index is not a vector index.
  */
 function vectorIndexIn(
   database: Database,

@@ -1,19 +1,21 @@
 import type { MissingFeature } from './missing-features.ts';
 import type { OverlayState } from './overlay-file.ts';
 
-/** What the thread examines. */
+/** The `workerData` of the thread that validates a file. */
 export interface ExaminationData {
-  /** Absolute, and without links. */
+  /** The absolute path of the file, with symlinks resolved. */
   readonly path: string;
-  /** The path as the user has typed it. */
+  /** The path as the user typed it. */
   readonly name: string;
-  /** See `ExaminedFile.check`. */
+  /**
+   * Whether the integrity check only counts index entries, instead of comparing them with the rows.
+   */
   readonly isQuick: boolean;
-  /** The examination goes on when the schema needs something that servers lack. */
+  /** Whether to continue if the schema needs a feature that the servers lack. */
   readonly force: boolean;
 }
 
-/** The file as a server takes it. The receiver closes it. */
+/** The file in the form that a server accepts. The receiver must close it. */
 export interface ExaminedImage {
   readonly overlay: OverlayState;
   readonly pageCount: number;
@@ -21,7 +23,12 @@ export interface ExaminedImage {
   readonly conversions: readonly string[];
 }
 
-/** The thread sends `image` as early as it can, and `sound` when the check has passed. After `refused` nothing follows. */
+/**
+ * The messages that the validating worker thread sends:
+ * - `image`: the file in the form that a server accepts, sent as early as possible.
+ * - `sound`: the integrity check has passed.
+ * - `refused`: the file was rejected. No message follows this one.
+ */
 export type FromExamination =
   | { readonly type: 'image'; readonly image: ExaminedImage }
   | { readonly type: 'sound' }

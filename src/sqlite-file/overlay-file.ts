@@ -1,26 +1,31 @@
 import { closeSync, fstatSync, ftruncateSync, readSync } from 'node:fs';
 import { openTemporaryFile, writeTemporary } from './temporary-file.ts';
 
-/** The smallest page of SQLite. */
+/** Changes are tracked in blocks of this size, which is SQLite's minimum page size. */
 const blockBytes = 512;
 
-/** An overlay file as plain data, which another thread can get. */
+/** The state of an `OverlayFile` as plain data, which can be sent to another thread. */
 export interface OverlayState {
-  /** The descriptor of the user's file. Undefined: there is none, and every block is in the temporary file. */
+  /** The descriptor of the user's file. If undefined, all blocks are in the temporary file. */
   readonly original: number | undefined;
-  /** The descriptor of the temporary file, which has the changed blocks at their own offsets. */
+  /**
+   * The descriptor of the temporary file, which stores modified blocks at their original offsets.
+   */
   temporary: number | undefined;
   readonly changedBlocks: Set<number>;
   sizeBytes: number;
 }
 
-/** A file that SQLite may change, on top of a file that stays as it is. */
+/** A copy-on-write view of a file. SQLite can write to it without modifying the original. */
 export class OverlayFile {
   readonly state: OverlayState;
-  /** A read has met a place that is neither in the original nor changed: the original is cut off. */
+  /**
+   * Set when a read hits a range that is in neither the original nor the overlay, which means that
+   * the original is truncated.
+   */
   hasGap = false;
 
-  /** @param original the descriptor of a file. Undefined: the overlay begins empty */
+  /** @param original a file descriptor, or undefined to start with an empty file */
   static over(original: number | undefined): OverlayFile {
     const sizeBytes = original === undefined ? 0 : fstatSync(original).size;
     return new OverlayFile({ original, temporary: undefined, changedBlocks: new Set(), sizeBytes });
@@ -30,7 +35,10 @@ export class OverlayFile {
     this.state = state;
   }
 
-  /** Fills `target`, with zeros behind the end of the file. Returns the number of bytes before that end. */
+  /**
+   * Fills `target`, padding it with zeros past the end of the file. Returns the number of bytes
+   * read, excluding the padding.
+   */
   read(target: Uint8Array, offset: number): number {
     const { changedBlocks, original, sizeBytes, temporary } = this.state;
     const length = Math.max(0, Math.min(target.length, sizeBytes - offset));
@@ -80,7 +88,7 @@ export class OverlayFile {
   }
 }
 
-/** Returns false when the file ends before `target` is full. The rest has zeros then. */
+/** Fills `target` from a file. If the file ends first, zeroes the remainder and returns false. */
 function readInto(target: Uint8Array, descriptor: number | undefined, offset: number): boolean {
   let at = 0;
   while (descriptor !== undefined && at < target.length) {

@@ -13,21 +13,26 @@ type Instantiate = (
 ) => void;
 
 /**
- * The SQLite of the servers, on files of the disk. SQLite itself recovers a write-ahead log or a hot journal, and changes no file: all its
- * writes go into overlays. Locks are not taken.
+ * Runs the servers' build of SQLite on files on disk. SQLite recovers a write-ahead log or hot
+ * journal as usual, but all writes go to overlays, so the files are never modified. No locks are
+ * taken.
  */
 export class OverlaySqlite {
   readonly api: Sqlite3Static;
-  /** The first error of the file system. SQLite knows it only as "disk I/O error". */
+  /** The first file system error, which SQLite reports only as "disk I/O error". */
   failure: unknown;
   readonly #connections: Database[] = [];
-  /** By path. Undefined: the file does not exist, or SQLite has deleted it. */
+  /**
+   * The files that SQLite has accessed, keyed by path. The value is undefined if the file does not
+   * exist or SQLite has deleted it.
+   */
   readonly #files = new Map<string, OverlayFile | undefined>();
-  /** By `sqlite3_file *`. */
+  /** The open files, keyed by `sqlite3_file *`. */
   readonly #open = new Map<number, { readonly file: OverlayFile; readonly isNamed: boolean }>();
 
   static async load(): Promise<OverlaySqlite> {
-    // The package would look for its WebAssembly beside the bundle.
+    // Supply the module ourselves. Otherwise the package looks for its WebAssembly file next to the
+    // bundle.
     const { module } = compileEngine('sqlite-wasm');
     const instantiateWasm: Instantiate = (imports, done) =>
       done(new WebAssembly.Instance(module, imports), module);
@@ -37,11 +42,12 @@ export class OverlaySqlite {
 
   private constructor(api: Sqlite3Static) {
     this.api = api;
-    // The library would print each failed step on stderr, beside the error that it throws.
+    // Silence the library's warnings. Otherwise it logs each failed step to stderr, in addition to
+    // throwing an error.
     Object.assign(api.config, { warn: () => {} });
     const { capi } = api;
     const io = Object.assign(new capi.sqlite3_io_methods(), { $iVersion: 1 });
-    // Time and chance are those of the default VFS.
+    // Reuse the default VFS's time and randomness functions.
     const standard = new capi.sqlite3_vfs(capi.sqlite3_vfs_find(0 as never));
     const vfs = Object.assign(new capi.sqlite3_vfs(), {
       $iVersion: 1,
@@ -57,20 +63,27 @@ export class OverlaySqlite {
     });
   }
 
-  /** Opens an SQL connection. @param path absolute, and without links: the log and the journal are beside it */
+  /**
+   * Opens a database connection.
+   * @param path an absolute path with symlinks resolved, because SQLite looks for the WAL and the
+   * journal next to it
+   */
   connect(path: string): Database {
     const database = new this.api.oo1.DB(path, 'c', vfsName);
     this.#connections.push(database);
-    // Without other connections, a write-ahead log needs no shared memory.
+    // Use exclusive locking mode, in which SQLite can read a write-ahead log without shared memory.
     database.exec('PRAGMA locking_mode=EXCLUSIVE');
-    // The servers allow texts in double quotes.
+    // Allow double-quoted string literals, as the servers do.
     const { capi } = this.api;
     capi.sqlite3_db_config(database, capi.SQLITE_DBCONFIG_DQS_DML, 1, 0);
     capi.sqlite3_db_config(database, capi.SQLITE_DBCONFIG_DQS_DDL, 1, 0);
     return database;
   }
 
-  /** A file as SQLite sees it. Undefined: there is none. @throws UsageError when it cannot be read */
+  /**
+   * Returns a file as SQLite sees it, or undefined if it does not exist.
+   * @throws UsageError if the file cannot be read
+   */
   file(path: string): OverlayFile | undefined {
     if (this.#files.has(path)) return this.#files.get(path);
     try {
@@ -84,7 +97,7 @@ export class OverlaySqlite {
     return this.#files.get(path);
   }
 
-  /** Closes all connections, and all files but `kept`. */
+  /** Closes all connections, and all files except `kept`. */
   close(kept?: OverlayFile): void {
     for (const database of this.#connections.splice(0)) database.close();
     for (const file of this.#files.values()) if (file !== kept) file?.close();
@@ -155,7 +168,9 @@ export class OverlaySqlite {
     };
   }
 
-  /** An exception must not pass through SQLite. Returns SQLite's result code. */
+  /**
+   * Runs a VFS method and returns an SQLite result code. Exceptions must not unwind through SQLite.
+   */
   #guarded(method: () => unknown): number {
     try {
       return Number(method() ?? 0);

@@ -9,34 +9,38 @@ import type { ExaminationData, ExaminedImage, FromExamination } from './messages
 import { describeMissing } from './missing-features.ts';
 import { OverlayFile } from './overlay-file.ts';
 
-/** The compiled file runs the compiled thread, the source runs the source. */
+/** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
 const ENTRY = new URL(
   import.meta.url.endsWith('.ts') ? './examination-worker.ts' : './examination-worker.js',
   import.meta.url,
 );
 
-/** How much is read at a time. */
+/** The number of pages to read at a time. */
 const PART_PAGES = 256;
 
-/** How a file is examined. */
+/** Controls how a file is validated. */
 export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
-  /** What messages call the file, instead of its path. */
+  /** The name to use for the file in messages, instead of its path. */
   readonly name?: string;
   readonly signal: AbortSignal | undefined;
 };
 
-/** An SQLite file as a server takes it. `pages` throws when the file is damaged or has changed: at the latest behind the last page. */
+/**
+ * An SQLite file in the form that a server accepts. If the file is corrupt or is modified while it
+ * is being read, iterating over `pages` throws. The error may come as late as after the last page.
+ */
 export interface SqliteFile extends LoadedFile {
-  /** What the user should know once the file is the content of `database`. */
+  /** Returns the warnings to show once the file has been loaded into `database`. */
   warnings(database: string): string[];
-  /** Resolves when SQLite's check has passed. */
+  /** Resolves once SQLite's integrity check has passed. */
   readonly sound: Promise<void>;
 }
 
 /**
- * Calls `work` with a file as SQLite would open it: behind links, with its write-ahead log, without the transaction of a hot journal. The file
- * itself stays as it is. SQLite checks it on a thread meanwhile.
- * @throws UsageError when there is no such file, or it is no database; Failure when it is damaged
+ * Calls `work` with a file as SQLite would see it: with symlinks resolved, the write-ahead log
+ * applied, and a hot journal rolled back. The file itself is not modified. SQLite validates it
+ * concurrently on a worker thread.
+ * @throws UsageError if the file does not exist or is not a database, or Failure if it is corrupt
  */
 export async function withSqliteFile<T>(
   given: string,
@@ -51,7 +55,8 @@ export async function withSqliteFile<T>(
       `${name} was changed meanwhile: end the programs that write to it, and try again`,
     );
   };
-  // A file that changes looks damaged.
+  // A file that is modified while being read looks corrupt, so check for modifications before
+  // reporting an error.
   const explained = <R>(result: Promise<R>): Promise<R> =>
     untilAborted(result, signal).catch(async (error: unknown) => {
       await refuseChanges();
@@ -89,7 +94,7 @@ export async function withSqliteFile<T>(
   }
 }
 
-/** The thread that examines a file. */
+/** A handle to the worker thread that validates a file. */
 class Examination {
   readonly image: Promise<ExaminedImage>;
   readonly sound: Promise<void>;
@@ -97,7 +102,8 @@ class Examination {
   readonly #worker: Worker;
 
   constructor(workerData: ExaminationData) {
-    // The descriptors of the image stay open when the thread ends.
+    // Disable descriptor tracking, because the files that the worker opens must stay open after it
+    // exits.
     const worker = new Worker(ENTRY, { workerData, trackUnmanagedFds: false });
     this.#worker = worker;
     this.sound = new Promise((resolve, reject) => {
@@ -123,7 +129,10 @@ class Examination {
   }
 }
 
-/** The path behind all links: SQLite keeps the log and the journal beside the real file. */
+/**
+ * Returns a regular file's path with symlinks resolved, because SQLite keeps the WAL and the
+ * journal next to the real file.
+ */
 async function regularFile(name: string): Promise<string> {
   try {
     if (name !== '-' && (await stat(name)).isFile()) return await realpath(name);
@@ -135,7 +144,10 @@ async function regularFile(name: string): Promise<string> {
   );
 }
 
-/** Tells when the database, its write-ahead log or its journal have changed. A reader may make or remove an empty log. */
+/**
+ * Returns a fingerprint for detecting changes to the database, its WAL or its journal. Empty files
+ * are ignored, because a reader may create or remove an empty WAL.
+ */
 function stateOf(path: string): Promise<unknown[]> {
   return Promise.all(
     ['', '-wal', '-journal'].map(async (ending) => {

@@ -3,38 +3,58 @@ import type { Logger } from '../base/logger.ts';
 import type { EarlyCheckpoints } from './checkpoint/checkpoint-pace.ts';
 import type { Disk } from './disk/disk.ts';
 
-/** The dependencies and the settings of a `DiskRaftStore`. */
 export interface DiskRaftStoreOptions {
   readonly disk: Disk;
-  /** The data directory. It exists, and this process holds its lock. */
+  /** The data directory. It must exist and be locked by this process. */
   readonly directory: string;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** How many entries that a snapshot covers stay in the log, for followers that are a little behind. */
+  /**
+   * The number of entries covered by a snapshot that are retained in the log for slightly lagging
+   * followers.
+   */
   readonly trailingEntries: number;
-  /** Limits the bytes of segments that hold only such entries; unlimited by default. */
+  /**
+   * The maximum total size of the log segments that are retained only for lagging followers (see
+   * `trailingEntries`). Unlimited by default.
+   */
   readonly trailingBytes?: number;
   /**
-   * `load` repairs a damaged log that it would otherwise refuse, and moves the damaged segments aside. Acknowledged writes
-   * may be lost.
+   * Makes `load` repair a corrupt log that it would otherwise reject, moving the corrupt segments
+   * aside. This may lose acknowledged writes.
    */
   readonly autoRecovery: boolean;
-  /** Length of an open segment, a multiple of 4096. */
+  /** The length of an open segment. Must be a multiple of 4096. */
   readonly segmentBytes?: number;
-  /** How many zeroed segments are kept ready. */
+  /** The number of zeroed segments to keep ready. */
   readonly spareSegments?: number;
-  /** A server that has started takes part in an election soon, and gets an entry: space for it is made at once. */
+  /**
+   * Whether to preallocate a log segment during `load`, instead of waiting for the first append.
+   * This helps a restarted server, which will soon take part in an election and receive an entry.
+   */
   readonly expectsEntries?: boolean;
-  /** `load` leaves the data of older entries on the disk when the log has more than this. Undefined: never. */
+  /**
+   * If the log is larger than this, `load` leaves the payloads of older entries on disk. Unlimited
+   * if undefined.
+   */
   readonly logMemoryBytes?: number | undefined;
-  /** Entries of `load` may be parts of transactions whose pages stay in the log. The state machine has to know that: see `Applied`. */
+  /**
+   * Allows `load` to return the parts of large transactions without their pages, which stay in the
+   * on-disk log. The state machine must support this (see `Applied`).
+   */
   readonly pagesStay?: boolean | undefined;
-  /** Databases of this size or more have checkpoints. */
+  /** Checkpoints are written once the databases total at least this many bytes. */
   readonly checkpointFromBytes?: number | undefined;
-  /** Undefined: the store never asks for a checkpoint. */
+  /**
+   * The thresholds at which the store asks for a checkpoint ahead of Raft's schedule, to shorten
+   * the log that a restart must replay. If undefined, it never does.
+   */
   readonly earlyCheckpoints?: EarlyCheckpoints | undefined;
-  /** Called when such a checkpoint is due. */
+  /** Called when an early checkpoint is due. */
   readonly onCheckpointDue?: (() => void) | undefined;
-  /** Databases of this size or more may not fit into the memory: they are restored from a checkpoint, and not from a snapshot. */
+  /**
+   * Databases of this size or more may not fit in memory, so they are restored from a checkpoint
+   * instead of a snapshot.
+   */
   readonly nonResidentFromBytes?: number | undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * What tests of applications import from `dqlited/testing`: see docs/testing.md. The types of the package are made from the files that
- * this file names, so these files export only what belongs to the public interface.
+ * The entry point of `dqlited/testing` (see docs/testing.md). The package's type declarations are
+ * generated from the files listed here, so those files must export only the public API.
  */
 export { startTestCluster, type TestCluster } from './test-cluster.ts';
 export type { TestServer } from './test-server.ts';

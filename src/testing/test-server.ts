@@ -4,9 +4,9 @@ import type { TestControls } from '../embedded/messages.ts';
 import { startThread } from '../embedded/start-server.ts';
 import { system } from '../native/system.ts';
 
-/** One server of a `TestCluster`. */
+/** A server in a `TestCluster`. */
 export class TestServer {
-  /** The address at which clients reach the server. It stays the same after a restart. */
+  /** The address that clients connect to. It does not change across restarts. */
   readonly address: string;
   readonly #settings: ServerSettings;
   readonly #controls: TestControls;
@@ -24,12 +24,12 @@ export class TestServer {
     return this.#running !== undefined;
   }
 
-  /** Whether the server leads, as far as it knows. */
+  /** Whether the server believes that it is the leader. */
   get isLeader(): boolean {
     return this.#running?.isLeader ?? false;
   }
 
-  /** Kills the server at once, as `kill -9` does. Resolves when it has ended. */
+  /** Kills the server immediately, like `kill -9`, and resolves once it has exited. */
   async kill(): Promise<void> {
     const server = this.#running;
     this.#running = undefined;
@@ -37,11 +37,12 @@ export class TestServer {
     await server.kill();
     const { dataDir } = this.#settings;
     if (dataDir === undefined) return;
-    // A process that dies leaves no open files, but a thread does. The files would keep their memory after they were removed.
+    // Close the server's files explicitly. Unlike a killed process, a terminated thread leaves them
+    // open, and they would still occupy memory after being deleted.
     for (const descriptor of system.descriptorsBelow(dataDir)) closeSync(descriptor);
   }
 
-  /** Starts a server that was killed, with its data. Resolves when it serves clients. */
+  /** Restarts a killed server with its data intact, and resolves once it is serving clients. */
   async start(): Promise<void> {
     if (this.#running !== undefined) return;
     this.#running = await startThread(this.#settings, {}, this.#controls);

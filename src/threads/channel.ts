@@ -6,20 +6,23 @@ import type { Parcel } from './parcel.ts';
 import type { Address, Lendable, Remote } from './remote.ts';
 import { StreamReader, StreamSender } from './streams.ts';
 
-/** A message port, or the Worker that has one. */
+/** A message port, or a Worker, which has the same interface. */
 export interface Port {
   postMessage(message: unknown, moves: readonly ArrayBuffer[]): void;
   on(event: 'message', receive: (message: unknown) => void): unknown;
 }
 
-/** Asks the object at the address `to` to run a method. */
+/** A request to call a method on the object at address `to`. */
 interface Request {
   readonly to: string | number;
   readonly method: string;
   readonly args: readonly unknown[];
 }
 
-/** Everything that threads send each other. The thread that begins a call or a stream gives it its `id`. Both end with `done` or `failed`. */
+/**
+ * The messages that threads exchange. The thread that starts a call or stream assigns its `id`.
+ * Both end with `done` or `failed`.
+ */
 type Message =
   | (Request & { readonly kind: 'tell' })
   | (Request & { readonly kind: 'call'; readonly id: number })
@@ -31,7 +34,7 @@ type Message =
   | { readonly kind: 'failed'; readonly id: number; readonly error: PackedError }
   | { readonly kind: 'release'; readonly lease: number };
 
-/** A call or a stream that this thread has begun. */
+/** An outstanding call or stream that this thread has started. */
 interface Pending {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: Error) => void;
@@ -39,9 +42,11 @@ interface Pending {
 }
 
 /**
- * One end of the way between two threads. Each end serves or lends objects, and uses those of the other end: see `Remote`.
+ * One end of an RPC channel between two threads. Each end serves or lends objects, and uses those
+ * of the other end through `Remote`.
  *
- * The failure of a method's promise or stream goes to the thread that asked. A method that throws at once has a bug: the error stays on its thread.
+ * If a method's promise or stream fails, the error is sent to the calling thread. A synchronous
+ * throw is considered a bug, and is raised on the method's own thread.
  */
 export class Channel {
   readonly #outbox: Outbox<Message>;
@@ -51,7 +56,10 @@ export class Channel {
   #lastId = 0;
   #closedBy: Error | undefined;
 
-  /** Serve all services in the same turn: the other thread may have sent requests already. */
+  /**
+   * The caller must register all its services (see `serve`) in the same event loop turn in which it
+   * creates the channel, because the other thread may already have sent requests.
+   */
   constructor(port: Port, clock: Clock) {
     this.#outbox = new Outbox((batch, moves) => {
       if (this.isOpen) port.postMessage(batch, moves);
@@ -67,12 +75,15 @@ export class Channel {
     return this.#closedBy === undefined;
   }
 
-  /** Lets the other thread use `object` at a fixed address. */
+  /** Exposes `object` to the other thread at a fixed address. */
   serve<Api extends object>(address: Address<Api>, object: NoInfer<Api>): void {
     this.#objects.set(address, object);
   }
 
-  /** Lets the other thread use `object` until it releases the lease. Send the lease to it. */
+  /**
+   * Exposes `object` to the other thread until that thread releases it. Returns the object's
+   * address (its lease), which the caller must send to the other thread.
+   */
   lend<Api extends Lendable>(object: Api): Address<Api> {
     const lease = ++this.#lastId;
     if (this.isOpen) this.#objects.set(lease, object);
@@ -80,7 +91,7 @@ export class Channel {
     return lease as Address<Api>;
   }
 
-  /** The object that the other thread serves or has lent at this address. */
+  /** Returns a proxy for the object that the other thread serves or has lent at this address. */
   remote<Api>(to: Address<Api>): Remote<Api> {
     const outbox = this.#outbox;
     let isReleased = false;
@@ -111,12 +122,15 @@ export class Channel {
     };
   }
 
-  /** Sends the requests of this turn now. */
+  /** Sends the requests buffered in this turn immediately. */
   flush(): void {
     this.#outbox.flush();
   }
 
-  /** The other thread has ended: its calls and streams fail with `reason`, and all that it has borrowed is released. Idempotent. */
+  /**
+   * Closes the channel once the other thread has exited. Pending calls and streams fail with
+   * `reason`, and all objects lent to that thread are released. Idempotent.
+   */
   close(reason: Error): void {
     if (!this.isOpen) return;
     this.#closedBy = reason;

@@ -1,7 +1,10 @@
 import type { Channel } from './channel.ts';
 import type { Address, Lendable } from './remote.ts';
 
-/** A copy of plain data for the other thread, with the lease that keeps the data true: for example the places of pages in a file. */
+/**
+ * A copy of plain data for the other thread, such as the locations of pages in a file. What the
+ * data describes stays valid until that thread releases `lease`, its handle on the original object.
+ */
 export interface LentData<Data extends Lendable> {
   readonly data: Omit<Data, 'release'>;
   readonly lease: Address<Lendable>;
@@ -12,7 +15,7 @@ export function lendData<Data extends Lendable>(channel: Channel, original: Data
   return { data, lease: channel.lend<Lendable>(original) };
 }
 
-/** The data of the other thread. Its `release` releases the original. */
+/** Unwraps data lent by the other thread. Calling `release` on the result releases the original. */
 export function borrowData<Data extends Lendable>(channel: Channel, lent: LentData<Data>): Data {
   return { ...lent.data, release: channel.remote(lent.lease).release } as Data;
 }

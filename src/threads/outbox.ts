@@ -1,16 +1,21 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { Parcel } from './parcel.ts';
 
-/** Sends a batch to the other thread. The memory in `moves` moves there. */
+/** Sends a batch to the other thread, transferring the buffers in `moves`. */
 export type SendBatch<Message> = (batch: readonly Message[], moves: readonly ArrayBuffer[]) => void;
 
-/** A message between threads costs microseconds and wakes the other thread. So all messages of one turn travel as one batch. */
+/**
+ * Coalesces all messages of one event loop turn into a single batch, because each message between
+ * threads costs microseconds and wakes the other thread.
+ */
 export class Outbox<Message> {
   readonly #send: SendBatch<Message>;
   readonly #clock: Clock;
   #batch: Message[] = [];
   #moves: ArrayBuffer[] = [];
-  /** See `addLater`. */
+  /**
+   * The deferred message, if any, which has yet to be created by calling `make`. See `addLater`.
+   */
   #later: { readonly key: unknown; readonly make: () => Message | undefined } | undefined;
   #timer: Timer | undefined;
   #isScheduled = false;
@@ -24,14 +29,17 @@ export class Outbox<Message> {
     this.#clock = clock;
   }
 
-  /** The value for a message that is added next. If it is a parcel, its memory moves with the batch. */
+  /**
+   * Returns the value to put into the next message. If `value` is a `Parcel` (a wrapper for a value
+   * that carries bytes), unwraps it and arranges for its buffers to be transferred with the batch.
+   */
   unpack(value: unknown): unknown {
     if (!(value instanceof Parcel)) return value;
     this.#moves.push(...value.moves);
     return value.value;
   }
 
-  /** Adds a message to the batch, which leaves at the end of this turn. */
+  /** Adds a message to the batch, which is sent at the end of this turn. */
   post(message: Message): void {
     this.add(message);
     if (this.#isScheduled) return;
@@ -39,13 +47,16 @@ export class Outbox<Message> {
     this.#clock.nextTurn(this.#flushInTurn);
   }
 
-  /** Adds a message to the batch, which the caller flushes. */
+  /** Adds a message to the batch without scheduling a flush, which is left to the caller. */
   add(message: Message): void {
     this.#makeLater();
     this.#batch.push(message);
   }
 
-  /** Calls `make` before another message is added, or after `withinMs`. Several calls with the same `key` until then count as one. */
+  /**
+   * Defers a message: `make` is called just before another message is added, or after `withinMs` at
+   * the latest. Repeated calls with the same `key` until then are coalesced.
+   */
   addLater(key: unknown, make: () => Message | undefined, withinMs: number): void {
     if (this.#later?.key !== key) this.#makeLater();
     this.#later = { key, make };

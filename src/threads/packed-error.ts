@@ -1,4 +1,7 @@
-/** An error as a message: threads cannot send each other its class. */
+/**
+ * An error as plain data, so that it can be sent to another thread. The error's class is not
+ * preserved.
+ */
 export interface PackedError {
   readonly name: string;
   readonly message: string;
@@ -14,7 +17,10 @@ export function packError(error: unknown): PackedError {
   return { name, message, stack, code: 'code' in error ? error.code : undefined };
 }
 
-/** The error of the other thread. Use its `name` and `code`, not its class. */
+/**
+ * Reconstructs an error from the other thread. Identify it by its `name` and `code`, not by its
+ * class.
+ */
 export function unpackError({ name, message, code, stack }: PackedError): Error {
   return Object.assign(new Error(message), { name, code, stack });
 }

@@ -1,9 +1,15 @@
-/** An argument, a result or an item of a stream that carries bytes. The other thread gets only the value. */
+/**
+ * Wraps an argument, result or stream item that carries bytes, adding its size and the buffers to
+ * transfer. The other thread receives the bare value, without this wrapper.
+ */
 export class Parcel<Value> {
   readonly value: Value;
-  /** The credit that the parcel takes in a stream. */
+  /** The amount of flow control credit that the parcel consumes when it is sent on a stream. */
   readonly sizeBytes: number;
-  /** Memory of the value that moves to the other thread instead of being copied. This thread cannot use it afterwards. */
+  /**
+   * Buffers within the value that are transferred to the other thread instead of copied. This
+   * thread cannot use them afterwards.
+   */
   readonly moves: readonly ArrayBuffer[];
 
   constructor(value: Value, sizeBytes: number, moves: readonly ArrayBuffer[] = []) {
@@ -13,7 +19,10 @@ export class Parcel<Value> {
   }
 }
 
-/** @param isOwn nobody else uses the memory of the bytes. Otherwise they are copied now: they may be a view of memory that this thread keeps. */
+/**
+ * @param isOwn whether the caller has exclusive ownership of the underlying buffer. If not, the
+ * bytes are copied now, since they may be a view of memory that this thread still uses.
+ */
 export function parcelOfBytes(bytes: Uint8Array, isOwn: boolean): Parcel<Uint8Array> {
   const isWhole = bytes.length === bytes.buffer.byteLength;
   const own = isOwn && isWhole ? bytes : new Uint8Array(bytes);

@@ -2,17 +2,19 @@ import type { Parcel } from './parcel.ts';
 
 declare const api: unique symbol;
 
-/** Names an object with the methods of `Api` for the other thread. Plain data. */
+/** Identifies an object that implements `Api` to the other thread. Addresses are plain data. */
 export type Address<Api> = (string | number) & { readonly [api]: Api };
 
-/** The fixed address of an object that a thread serves as long as its channel is open. */
+/**
+ * Returns the fixed address of an object that a thread serves for as long as its channel is open.
+ */
 export function service<Api>(name: string): Address<Api> {
   return name as Address<Api>;
 }
 
 /** An object that can be lent to another thread. */
 export interface Lendable {
-  /** Called once: when the other thread has released its lease, or the channel is closed. */
+  /** Called exactly once, when the other thread releases its lease or the channel closes. */
   release(): void;
 }
 
@@ -31,37 +33,44 @@ type Item<Method> = Method extends (...args: never[]) => AsyncIterable<Parcel<in
 type Unpacked<Sent> = Sent extends Parcel<infer Value> ? Value : Sent;
 
 /**
- * An object of the other thread. The methods of all its objects run in the order of the requests. A request leaves at the end of the turn, or
- * with `Channel.flush`, and its arguments are copied then.
+ * A proxy for an object on the other thread. Methods run in request order, across all of that
+ * thread's objects. A request is sent at the end of the event loop turn or on `Channel.flush`, and
+ * its arguments are only copied at that point.
  */
 export interface Remote<Api> {
-  /** Runs a method whose end nobody waits for. */
+  /** Calls a method without waiting for it to complete. */
   tell<Name extends keyof Api>(method: Name, ...args: Arguments<Api[Name]>): void;
-  /** The same, and the request leaves at once. */
+  /** Like `tell`, but sends the request immediately. */
   tellNow<Name extends keyof Api>(method: Name, ...args: Arguments<Api[Name]>): void;
   /**
-   * For a request that no client waits for, and that may still grow. `take` gives its argument before any other request is made, or after
-   * `withinMs`. Several calls with the same `take` until then count as one. When `take` returns undefined, nothing is sent.
+   * Defers a request that no client is waiting for, so that more data can accumulate for it. `take`
+   * is called to produce the argument just before any other request is sent, or after `withinMs` at
+   * the latest. Until then, repeated calls with the same `take` are coalesced. If `take` returns
+   * undefined, nothing is sent.
    */
   tellLater<Name extends keyof Api>(
     method: Name,
     take: () => Arguments<Api[Name]>[0] | undefined,
     withinMs: number,
   ): void;
-  /** Resolves to the result of a method. Rejects when the promise of the method does, or the channel is closed. */
+  /**
+   * Calls a method and resolves to its result. Rejects if the method's promise rejects or the
+   * channel closes.
+   */
   call<Name extends keyof Api>(
     method: Name,
     ...args: Arguments<Api[Name]>
   ): Promise<Result<Api[Name]>>;
   /**
-   * Reads the parcels that a method yields, as they were sent. The other thread waits while the reader has not used `creditBytes` of them.
-   * A reader that stops early ends the method.
+   * Calls a method that yields parcels, and streams their values one by one, without splitting or
+   * merging them. For backpressure, the other thread pauses while the unconsumed parcels total
+   * `creditBytes` or more. Stopping the iteration early cancels the method.
    */
   stream<Name extends keyof Api>(
     method: Name,
     creditBytes: number,
     ...args: Arguments<Api[Name]>
   ): AsyncIterableIterator<Item<Api[Name]>>;
-  /** Ends the lease of a lent object. A second call does nothing. */
+  /** Ends the lease on a lent object. Idempotent. */
   release(): void;
 }

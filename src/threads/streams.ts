@@ -1,6 +1,9 @@
 import type { Parcel } from './parcel.ts';
 
-/** The sending end of a stream. It runs ahead of the reader by no more than its credit. */
+/**
+ * The sending end of a stream. Credit-based flow control limits how far it can run ahead of the
+ * reader.
+ */
 export class StreamSender {
   #creditBytes: number;
   #isCancelled = false;
@@ -10,7 +13,9 @@ export class StreamSender {
     this.#creditBytes = creditBytes;
   }
 
-  /** Resolves after the last parcel, or when the stream is cancelled. Rejects when `parcels` fails. */
+  /**
+   * Resolves after the last parcel, or when the stream is cancelled. Rejects if `parcels` throws.
+   */
   async send(
     parcels: AsyncIterable<Parcel<unknown>>,
     post: (parcel: Parcel<unknown>) => void,
@@ -27,7 +32,7 @@ export class StreamSender {
     }
   }
 
-  /** The reader has used so many bytes. */
+  /** Restores credit for bytes that the reader has consumed. */
   credit(bytes: number): void {
     this.#creditBytes += bytes;
     this.#wake?.();
@@ -39,17 +44,23 @@ export class StreamSender {
   }
 }
 
-/** What the reading end of a stream tells the sender. */
+/** The signals that a stream's reader sends back to its sender. */
 export interface ToSender {
   credit(bytes: number): void;
   cancel(): void;
 }
 
-/** The reading end of a stream. It is no generator, because a generator that waits for an item cannot be ended. */
+/**
+ * The reading end of a stream. It is not a generator, because a generator cannot be cancelled while
+ * it is waiting for an item.
+ */
 export class StreamReader implements AsyncIterableIterator<unknown> {
   readonly #sender: ToSender;
   #items: { readonly value: unknown; readonly sizeBytes: number }[] = [];
-  /** The size of the item that the reader has got last. It is in use until the reader asks for the next one. */
+  /**
+   * The size of the last item returned to the reader. This flow control credit is given back to the
+   * sender only when the reader requests the next item.
+   */
   #usedBytes = 0;
   #hasEnded = false;
   #error: Error | undefined;
@@ -63,13 +74,13 @@ export class StreamReader implements AsyncIterableIterator<unknown> {
     return this;
   }
 
-  /** An item has arrived. */
+  /** Queues an item that has arrived. */
   push(value: unknown, sizeBytes: number): void {
     this.#items.push({ value, sizeBytes });
     this.#wake?.();
   }
 
-  /** No more items come. The reader gets the error behind those that have arrived. */
+  /** Ends the stream. The reader sees `error` only after it has consumed the queued items. */
   end(error?: Error): void {
     this.#hasEnded = true;
     this.#error = error;

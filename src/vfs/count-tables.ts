@@ -1,11 +1,12 @@
 import { type ReadPage, visitRecords } from './table-cells.ts';
 
-/** The table sqlite_schema begins on this page. */
+/** The root page of sqlite_schema. */
 const schemaRoot = 1;
 
 /**
- * The number of tables in a database, without SQLite's own. An SQL connection would parse the whole schema first, which is too slow for a list
- * of many databases. A damaged schema gives a wrong number, and no error.
+ * Counts the tables in a database, excluding SQLite's internal ones. It reads the pages directly,
+ * because an SQL connection would parse the whole schema first, which is too slow for listing many
+ * databases. A corrupt schema produces a wrong count rather than an error.
  */
 export function countTables(read: ReadPage): number {
   let count = 0;
@@ -15,12 +16,15 @@ export function countTables(read: ReadPage): number {
   return count;
 }
 
-/** A record has its header, and then the columns `type` and `name`. */
+/** Checks the `type` and `name` columns, which directly follow the record header. */
 function isTable(page: Buffer, record: number): boolean {
-  // The header of five columns is shorter than 128 bytes, so its first byte is its size.
+  // A record header for five columns is shorter than 128 bytes, so its size is a one-byte varint.
   const columns = record + (page[record] ?? 0);
   const text = page.toString('latin1', columns, columns + 'tablesqlite_'.length);
   if (!text.startsWith('table')) return false;
-  // The column `tbl_name` follows, so a name such as "sq" does not continue as "sqlite_".
+  // Exclude SQLite's internal tables, whose names start with "sqlite_". If a name is shorter than
+  // that prefix, `text` also includes the start of the next column, `tbl_name`, which repeats the
+  // name. That cannot cause a false match, because "sqlite_" cannot be formed by repeating a
+  // shorter string.
   return text.toLowerCase() !== 'tablesqlite_';
 }

@@ -1,9 +1,11 @@
 import { type Page, pageBytes } from '../protocol/commands.ts';
 
-// The first 100 bytes of page 1 are the database header (https://www.sqlite.org/fileformat2.html#the_database_header).
+// The first 100 bytes of page 1 are the database header
+// (https://www.sqlite.org/fileformat2.html#the_database_header).
 //
-// C dqlite uses databases in WAL mode, so pages in the log and in snapshots have a header that says so. SQLite in this server
-// uses a rollback journal, so the VFS changes the header for it.
+// C dqlite runs its databases in WAL mode, so the headers stored in the Raft log and in snapshots
+// are marked as WAL. This server runs SQLite with a rollback journal, so the VFS rewrites the
+// header that SQLite sees.
 
 const writeVersionAt = 18;
 const readVersionAt = 19;
@@ -22,67 +24,80 @@ const walFormat = 2;
 /** The format version of a database with a rollback journal. */
 const rollbackFormat = 1;
 
-/** The text encoding. An empty database may have 0. */
+/** The text encoding value for UTF-8. An empty database may have 0 instead. */
 const utf8 = 1;
 
-/** Page 1 of an empty database: the same bytes as `PRAGMA journal_mode=WAL` writes to a new file. */
+/**
+ * Returns page 1 of an empty database, identical to what `PRAGMA journal_mode=WAL` writes to a new
+ * file.
+ */
 export function emptyDatabasePage(): Buffer {
   const page = Buffer.alloc(pageBytes);
   page.write('SQLite format 3\0', 0, 'latin1');
   page.writeUInt16BE(pageBytes, 16);
   page[writeVersionAt] = walFormat;
   page[readVersionAt] = walFormat;
-  // Payload fractions: the file format allows only these values.
+  // Set the header's three b-tree payload fractions. The file format requires exactly these values.
   page.set([64, 32, 32], 21);
   page.writeUInt32BE(1, changeCounterAt);
   page.writeUInt32BE(1, pageCountAt);
   page.writeUInt32BE(1, versionValidForAt);
   page.writeUInt32BE(3_040_001, libraryVersionAt);
-  // The page is an empty leaf of a table's b-tree. The area of its cells starts at the end of the page.
+  // The page is an empty leaf of a table b-tree, so its cell content area starts at the end of the
+  // page.
   page[headerBytes] = 0x0d;
   page.writeUInt16BE(pageBytes, headerBytes + 5);
   return page;
 }
 
-/** The only page of a transaction that deletes a database: an empty database whose header says 0 pages. */
+/**
+ * Returns the page that marks a database as deleted: page 1 of an empty database, with the page
+ * count in its header set to 0. A transaction that deletes a database writes only this page.
+ */
 export function deletedDatabasePage(): Buffer {
   const page = emptyDatabasePage();
   page.writeUInt32BE(0, pageCountAt);
   return page;
 }
 
-/** Whether a transaction deletes the database. It then consists of one page 1, whose header says 0 pages. */
+/**
+ * Returns true if a transaction deletes the database, meaning that it consists solely of page 1
+ * with a page count of 0.
+ */
 export function isDeletion(pages: readonly Page[]): boolean {
   const [page] = pages;
   return page?.number === 1 && pages.length === 1 && claimedPageCount(page.content) === 0;
 }
 
-/** The number of pages in the database, as the header says. */
+/** Returns the size of the database in pages, according to the header. */
 export function claimedPageCount(pageOne: Uint8Array): number {
   return word(pageOne, pageCountAt);
 }
 
-/** The schema cookie: SQLite changes this number with every change of the schema. */
+/** Returns the schema cookie, which SQLite updates on every schema change. */
 export function schemaCookieOf(pageOne: Uint8Array): number {
   return word(pageOne, schemaCookieAt);
 }
 
-/** Whether two versions of page 1 differ in more than the size of the database, its list of free pages, and counters of writes. */
+/**
+ * Returns true if two versions of page 1 differ in anything other than the database size, the
+ * freelist and the change counters.
+ */
 export function differBeyondSize(one: Uint8Array, other: Uint8Array): boolean {
   const differ = (start: number, end: number): boolean =>
     Buffer.compare(one.subarray(start, end), other.subarray(start, end)) !== 0;
   return differ(schemaCookieAt, versionValidForAt) || differ(headerBytes, pageBytes);
 }
 
-/** Marks a page 1 that SQLite has written as that of a database in WAL mode. */
+/** Marks a page 1 written by SQLite as belonging to a WAL-mode database. */
 export function stampWalFormat(pageOne: Uint8Array): void {
   pageOne[writeVersionAt] = walFormat;
   pageOne[readVersionAt] = walFormat;
 }
 
 /**
- * Whether a file begins here that can be a database of this server: its pages have 4096 bytes, and its texts are in UTF-8. SQLite
- * cannot open one with UTF-16 on a connection that has begun with UTF-8.
+ * Returns true if these bytes start a database file that this server supports, with 4096-byte pages
+ * and UTF-8 text. SQLite cannot open a UTF-16 database on a connection that started out with UTF-8.
  */
 export function isPageOne(bytes: Uint8Array): boolean {
   const start = emptyDatabasePage().subarray(0, writeVersionAt);
@@ -90,8 +105,9 @@ export function isPageOne(bytes: Uint8Array): boolean {
 }
 
 /**
- * Changes a page 1 that comes from another file, so that it can follow `previous`. SQLite must see that the schema is another one,
- * and other servers learn from this page how many pages the database has.
+ * Adjusts page 1 of another database file so that it can replace `previous`. The schema cookie is
+ * raised so that SQLite reloads the schema, and the page count is set because other servers read
+ * the database size from it.
  */
 export function replacePageOne(
   pageOne: Uint8Array,
@@ -106,8 +122,9 @@ export function replacePageOne(
 }
 
 /**
- * Copies the fields that SQLite changes in every transaction from the previous page 1. Then page 1 differs from the previous
- * one only when the transaction has changed something else in it, and need not be replicated otherwise.
+ * SQLite updates some header fields in every transaction. This resets them to their values in
+ * `previous`, so that page 1 has to be replicated only if the transaction changed something else in
+ * it.
  */
 export function freezeCounters(pageOne: Uint8Array, previous: Uint8Array): void {
   for (let at = changeCounterAt; at < pageCountAt; at++) pageOne[at] = previous[at] ?? 0;
@@ -115,10 +132,12 @@ export function freezeCounters(pageOne: Uint8Array, previous: Uint8Array): void 
 }
 
 /**
- * Changes the header that SQLite reads: to a database with a rollback journal and with this change counter. `target` holds
- * the bytes `from` to `from + length` of page 1, at `pointer`.
+ * Rewrites the database header in a buffer that is about to be returned to SQLite, so that it shows
+ * rollback-journal mode and the given change counter. `target` holds bytes `from` to `from +
+ * length` of page 1, starting at `pointer`.
  *
- * `counter` is undefined when the transaction that reads has written page 1 itself: then the page has the right counter.
+ * `counter` is undefined if the transaction that is reading wrote page 1 itself, in which case the
+ * page already has the right counter.
  */
 export function presentToSqlite(
   target: Uint8Array,
@@ -155,14 +174,15 @@ function putWord(target: Uint8Array, at: number, value: number): void {
   target[at + 3] = value;
 }
 
-/** How many pages are free: SQLite keeps them for new content. */
+/** Returns the number of pages on the freelist, which SQLite keeps for reuse. */
 export function freePageCount(pageOne: Uint8Array): number {
   return word(pageOne, freeCountAt);
 }
 
 /**
- * The free pages whose content nobody needs, some at a time. Others ("trunks") list them, and stay.
- * @param read returns a page of the database. Undefined: it was never written
+ * Yields the freelist's leaf pages in batches. Their contents are never needed. The trunk pages
+ * that list them do hold data, and are not included.
+ * @param read returns a page of the database, or undefined if it was never written
  */
 export function* freePages(
   read: (page: number) => Uint8Array | undefined,
@@ -170,7 +190,7 @@ export function* freePages(
   const pageOne = read(1);
   if (pageOne === undefined) return;
   let next = word(pageOne, firstTrunkAt);
-  // A damaged list could lead in a circle.
+  // Bound the loop, because a corrupt freelist could contain a cycle.
   for (let left = freePageCount(pageOne); next !== 0 && left > 0; left--) {
     const trunk = read(next);
     if (trunk === undefined) return;
@@ -185,7 +205,10 @@ export function* freePages(
 /** The offsets of the schema cookie, `user_version` and `application_id`. */
 const ownFieldsAt = [schemaCookieAt, 60, 68];
 
-/** Whether this page 1 is as SQLite makes it for a new database, before any statement writes. */
+/**
+ * Returns true if page 1 is as SQLite creates it for a new database, before any statement has
+ * written to it.
+ */
 export function isUntouched(pageOne: Uint8Array): boolean {
   return ownFieldsAt.every((at) => word(pageOne, at) === 0);
 }

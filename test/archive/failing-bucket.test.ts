@@ -31,7 +31,8 @@ t.test('writes go on when the bucket fails', { skip: versitygw.missing ?? false 
       async () => ((await archive())?.ageMs ?? 0) > 2000,
       () => `the archive gets older when the bucket is ${mood}`,
     );
-    // A request is repeated for a while before it counts as failed.
+    // The archive retries a failed request for a while before it reports a problem, so wait up to 3
+    // minutes instead of the default 1.
     await until(
       async () => mood === 'slow' || /bucket/.test((await archive())?.problem ?? ''),
       () => `the status names the bucket when it is ${mood}`,

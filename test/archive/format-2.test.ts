@@ -10,8 +10,10 @@ import { sqlite3 } from './restored.ts';
 t.setTimeout(240_000);
 
 /**
- * Never change this fixture. 716d5f07 wrote its timeline 1, an upgrade began timeline 2, and a directory from a copy began timeline 3, in
- * which the clock jumped. Each line of its file `moments` has a moment, and the number of rows then.
+ * Never change this fixture, an archive with three timelines (successive histories of one cluster).
+ * Timeline 1 was written by commit 716d5f07, timeline 2 began with an upgrade, and timeline 3,
+ * which contains a clock jump, began when a data directory was restored from a copy. Each line of
+ * the fixture's `moments` file has a timestamp and the row count at that time.
  */
 const fixture = join(import.meta.dirname, '../fixtures/archive/format-2.tar.gz');
 

@@ -6,7 +6,7 @@ import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
-// A database that is larger than any entry of the log: LARGE_MEGABYTES=600.
+// Set LARGE_MEGABYTES=600 to test a database that is larger than any log entry can be.
 const megabytes = numberSetting('LARGE_MEGABYTES', 24);
 
 t.setTimeout(120_000 + 1000 * megabytes);

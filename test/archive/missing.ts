@@ -6,8 +6,8 @@ import { until } from '../support/until.ts';
 import { restoredFiles, sqlite3 } from './restored.ts';
 
 /**
- * Waits until a server calls the archive complete up to a moment with acknowledged rows, restores that
- * moment, and returns the rows that are missing.
+ * Waits until a server reports the archive as complete up to a time at which rows had been
+ * acknowledged. Then restores to that time, and returns the rows that are missing.
  */
 export async function missingAt(
   t: Test,

@@ -4,7 +4,10 @@ import { createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { buffer } from 'node:stream/consumers';
 
-/** Keys for a mock, and no way to the credentials of the machine. */
+/**
+ * Dummy keys for the mock. The metadata service is disabled, so the machine's own credentials are
+ * never used.
+ */
 export const mockEnvironment = {
   AWS_ACCESS_KEY_ID: 'user',
   AWS_SECRET_ACCESS_KEY: 'secret',
@@ -22,16 +25,19 @@ export async function serve(t, listener, tls) {
   return { server, url: `${tls ? 'https' : 'http'}://127.0.0.1:${server.address().port}` };
 }
 
-/** A small S3 server on loopback, which can behave as particular stores do. */
+/** A minimal S3 server on loopback that can emulate the quirks of particular object stores. */
 export class MockBucket {
   objects = new Map();
-  /** The headers of all requests. */
+  /** The headers of every request received. */
   seen = [];
-  /** Sees each request first. Returns something truthy when it has answered. */
+  /** Called first for each request. Returns a truthy value if it has sent the response. */
   intercept = () => false;
-  /** `quoted`, `unquoted` or `ignored`: how the ETag of a condition is understood. */
+  /** How the ETag in a conditional request is interpreted: `quoted`, `unquoted` or `ignored`. */
   conditions = 'quoted';
-  /** `tokens`, `markers` (only the first version of lists) or `stuck` (always the first page). */
+  /**
+   * How listings are paginated: `tokens`, `markers` (version 1 of the list API only) or `stuck`
+   * (always the first page).
+   */
   lists = 'tokens';
   endpoint = '';
 
@@ -76,7 +82,7 @@ export class MockBucket {
     return old && match === (this.conditions === 'quoted' ? `"${md5(old)}"` : md5(old));
   }
 
-  /** A page has two names. */
+  /** Lists objects, two per page. */
   #list(query) {
     const prefix = query.get('prefix') ?? '';
     const after = {

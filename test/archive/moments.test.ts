@@ -15,7 +15,10 @@ const seed = numberSetting('SEED', 1);
 const moments = numberSetting('MOMENTS', { short: 15, full: 40, nightly: 100 });
 const writes = 80;
 
-/** The database between two writes. All times between these are its moments. */
+/**
+ * The state of the database between two writes. Restoring to any time in this interval must yield
+ * it.
+ */
 interface State {
   readonly fromMs: number;
   untilMs: number;
@@ -26,7 +29,9 @@ t.test('every moment of a run comes back, page by page', async (t) => {
   t.comment(`SEED=${seed}`);
   const random = seededRandom(seed);
   const place = directoryPlace(await temporaryDirectory(t));
-  // Small numbers, so that the run has several snapshots and pieces. On a busy machine the archive needs older entries.
+  // Take a snapshot every 40 entries, so that the archive ends up with several snapshots and log
+  // objects. Keep 2000 trailing entries, so that none is compacted away before it is archived, even
+  // on a busy machine.
   const flags = ['--backup-to', place.to, '--backup-interval', '100'];
   const daemon = await daemonFor(t, [
     ...flags,
@@ -57,7 +62,8 @@ t.test('every moment of a run comes back, page by page', async (t) => {
     const last = states.at(-1);
     if (last !== undefined) last.untilMs = Date.now();
     await app.exec(statement ?? '');
-    // The clock has only milliseconds.
+    // The clock has only millisecond resolution, so start at the next millisecond, which is certain
+    // to be after the write.
     const fromMs = Date.now() + 1;
     states.push({
       fromMs,

@@ -10,12 +10,15 @@ import { restore } from '../../src/archive/restore.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 
-/** An archive in a directory, without a key. */
+/** Returns the location of an unencrypted archive in a directory. */
 export function directoryPlace(to: string): ArchivePlace {
   return { to, keyFile: undefined, endpoint: undefined, region: undefined, environment: {} };
 }
 
-/** Restores all databases, as they were before a moment. @returns the files by the names of the databases */
+/**
+ * Restores all databases to their state before `beforeMs`. Returns the files, keyed by database
+ * name.
+ */
 export async function restoredFiles(
   t: Test,
   place: ArchivePlace,
@@ -26,7 +29,8 @@ export async function restoredFiles(
     await restore(await findArchive(place, undefined), { beforeMs }, files, hurriedClock);
     return new Map([...files.existing].map(([name, { path }]) => [name, path]));
   } catch (error) {
-    // Tests wait for the newest state while the archive begins.
+    // If no time was requested, treat an empty archive as having no databases, because tests poll
+    // for the latest state while the archive is still being created.
     const isEmpty = /there is no archive|holds nothing yet/.test(error.message);
     if (isEmpty && beforeMs === undefined) return new Map();
     throw error;
@@ -35,12 +39,12 @@ export async function restoredFiles(
   }
 }
 
-/** The same hash as that of `dumpHash`. */
+/** Hashes a file in the same way as `dumpHash`. */
 export function hashOfFile(path: string | undefined): string | undefined {
   return path && createHash('sha256').update(readFileSync(path)).digest('hex');
 }
 
-/** Asks the sqlite3 shell of the system. */
+/** Runs SQL in the system's sqlite3 shell. */
 export function sqlite3(path: string, sql: string): string {
   return execFileSync('sqlite3', [path, sql], { encoding: 'utf8' }).trim();
 }

@@ -11,10 +11,10 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
 import { until } from '../support/until.ts';
 
-/** A server for S3 that keeps objects in a directory. */
+/** An S3 server that stores objects in a directory. */
 export const versitygw = publishedGoProgram('github.com/versity/versitygw/cmd/versitygw@v1.8.0');
 
-/** What the server does at present. `full` refuses to store anything, `refusing` refuses everything. */
+/** The server's current behaviour. `full` rejects writes, and `refusing` rejects all requests. */
 export type Mood = 'works' | 'gone' | 'slow' | 'refusing' | 'full';
 
 const slowMs = 2000;
@@ -24,10 +24,13 @@ const environment = {
   AWS_EC2_METADATA_DISABLED: 'true',
 };
 
-/** A real S3 server with the bucket `bucket`, behind a proxy that makes it fail. */
+/** A real S3 server with a bucket named `bucket`, behind a proxy that injects failures. */
 export class S3Server {
   mood: Mood = 'works';
-  /** Is called for the next PUT requests. The request waits for the result, which says whether it is carried out. */
+  /**
+   * If set, the proxy holds each PUT request until this function resolves, and forwards the request
+   * only if the result is true.
+   */
   atPut: (() => Promise<boolean>) | undefined;
   readonly #port: number;
   #proxyPort = 0;
@@ -76,7 +79,7 @@ export class S3Server {
     return `http://127.0.0.1:${this.#proxyPort}`;
   }
 
-  /** The settings of a daemon whose archive is here. */
+  /** The flags that make a daemon archive to this server. */
   get flags(): string[] {
     return ['--backup-to', this.place.to, '--backup-endpoint', this.endpoint];
   }

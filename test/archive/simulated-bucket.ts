@@ -4,40 +4,54 @@ import type { ObjectStore, StoredObject } from '../../src/archive/object-store.t
 import type { Clock } from '../../src/base/clock.ts';
 import type { Random } from '../../src/base/random.ts';
 
-/** How a bucket behaves at present. */
+/** A bucket's current fault settings. */
 export interface Weather {
-  /** Every request takes up to this time. */
+  /** The maximum latency of a request. */
   slowMs: number;
-  /** Of 100 requests, so many fail. Half of those have been carried out. */
+  /** The percentage of requests that fail. Half of those still take effect. */
   failures: number;
-  /** Refuses to store anything. */
+  /** Whether the bucket rejects all writes. */
   full: boolean;
 }
 
-/** A server, as the bucket knows it. A dead one gets no answers; what it has sent may still be carried out. */
+/**
+ * A server, as a client of the bucket. A dead server receives no responses, but its requests in
+ * flight may still take effect.
+ */
 export interface BucketClient {
   isAlive: boolean;
 }
 
-/** What a server asks of the bucket, with the folder of the object: `put log`, `remove parts`. */
+/**
+ * Identifies a kind of bucket request by its operation and the directory of its object, such as
+ * `put log` or `remove parts`.
+ */
 export type Step = `${'list' | 'get' | 'put' | 'replace' | 'remove'} ${string}`;
 
-/** Somebody who only reads, for example a test. */
+/** A read-only client, such as the test itself. */
 export const reader: BucketClient = { isAlive: true };
 
-/** The objects of a simulated bucket. `seenBy` is the bucket as one server sees it. */
+/** The objects of a simulated bucket. `seenBy` returns one server's view of it. */
 export class SimulatedBucket {
   readonly objects = new Map<string, Buffer>();
-  /** The newest entry that was ever stored, in the log or in a snapshot. */
+  /**
+   * The highest Raft log index that any object stored in this bucket has ever covered, be it a log
+   * object or a snapshot.
+   */
   lastEntry = 0;
-  /** Lets the server die before a request is carried out, or before its answer arrives. */
+  /**
+   * Decides whether the server dies before a request takes effect, or after that but before the
+   * response arrives.
+   */
   deathAt: (step: Step) => 'before' | 'after' | undefined = () => undefined;
   readonly weather: Weather = { slowMs: 50, failures: 0, full: false };
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #isAtomic: boolean;
 
-  /** @param isAtomic whether conditional writes are really conditional. Some S3 servers ignore the condition */
+  /**
+   * @param isAtomic whether conditional writes are honoured; some S3 servers ignore the condition
+   */
   constructor(clock: Clock, random: Random, isAtomic: boolean) {
     this.#clock = clock;
     this.#random = random;

@@ -13,31 +13,43 @@ import { type Findings, RestoreCheck } from './simulated-restores.ts';
 const minute = 60_000;
 const latencyMs = 50;
 /**
- * The writer asks the leader every second how far the log is, and an entry that the answer names comes into the archive a second later. C
- * servers do not answer: what their last message tells may be a second old, too.
+ * How far the time up to which the archive is reported as complete may lag behind the present. The
+ * 3.5 s allow for three delays of up to a second each. First, the server that writes the archive
+ * polls the leader for its latest entry. Second, that entry has to reach the archive. Third, a C
+ * dqlite leader cannot be polled, and may have sent its last message a second ago.
  */
 const oldestClaimMs = 3500;
 
-/** A process that writes the archive, until it is killed. */
+/** A process that writes the archive until it is killed. */
 interface Life extends BucketClient {
   readonly writer: ArchiveWriter;
   frozenUntil: number;
 }
 
-/** Instead of chance: nothing fails but for one server, which dies at one of its requests to the bucket. */
+/**
+ * A scripted run in place of random faults: the only failure is one server dying at one of its
+ * bucket requests.
+ */
 export interface Plan {
   deathAt(step: Step): 'before' | 'after' | undefined;
 }
 
 /**
- * What a world looks for, by its seed. `answers`: clients write now and then while the leader answers slowly. `expiry`: old objects are
- * removed all the time. Nothing fails in these two. In the others everything fails; in `clocks` wall clocks jump, too, and in `copies`
- * the directories of the cluster and of the archive come back from copies.
+ * The scenarios from which the seed chooses:
+ * - `answers`: clients write only occasionally, and the leader responds slowly.
+ * - `expiry`: old objects are deleted continually.
+ * - `clocks`: wall clocks jump.
+ * - `copies`: the cluster's and the archive's directories are restored from copies.
+ *
+ * All runs except `answers` and `expiry` also inject random faults.
  */
 const aims = ['answers', 'expiry', undefined, undefined, 'clocks', 'copies'] as const;
 const hour = 60 * minute;
 
-/** Three servers of a simulated cluster write one archive into a simulated bucket. Everything fails now and then. */
+/**
+ * Three simulated servers that write one archive to a simulated bucket, while every component fails
+ * occasionally.
+ */
 export class SimulatedWorld {
   readonly findings: Findings = { restored: 0, lost: 0, damageRefused: 0, timelines: 0 };
   readonly #clock = new VirtualClock();
@@ -50,24 +62,33 @@ export class SimulatedWorld {
   readonly #keepMs: number;
   readonly #endMs: number;
   readonly #isOldLeader: boolean;
-  /** The members keep their whole log: nothing can be lost while the bucket is away. */
+  /**
+   * Whether the members keep their whole log, so that nothing can be lost while the bucket is
+   * unavailable.
+   */
   readonly #isWhole: boolean;
   readonly #intervalMs: number = 1000;
-  /** The bucket heeds the condition of `replace`. */
+  /**
+   * Whether the simulated bucket supports conditional writes, so that `replace` compares and
+   * overwrites an object atomically.
+   */
   readonly #isAtomic: boolean;
   readonly #isPlanned: boolean = false;
   readonly #aim: (typeof aims)[number];
-  /** By how much the clock of each server is wrong. */
+  /** The offset of each server's clock from the true time. */
   readonly #clockErrorsMs = [0, 0, 0];
-  /** Until this instant a member knows only format 1. */
+  /** Until this time, one member acts as an older release that supports only archive format 1. */
   readonly #oldUntil: number;
-  /** Everything before this time was said to be in the bucket. */
+  /** The time up to which the archive has been reported as complete. */
   #claimedMs = 0;
   #problem: string | undefined;
-  /** Nothing fails any more, messages arrive in time, and the leader stays. */
+  /** Set once faults have stopped: messages arrive on time, and the leader no longer changes. */
   #isCalm = false;
 
-  /** @param plan makes a short run in which the archive gets snapshots, joins pieces and removes old objects */
+  /**
+   * @param plan if given, selects a short scripted run in which the archive stores snapshots,
+   * merges log objects and deletes old ones
+   */
   constructor(seed: number, plan?: Plan) {
     this.#random = seededRandom(seed);
     const { int } = this.#random;
@@ -93,11 +114,14 @@ export class SimulatedWorld {
     this.#intervalMs = 100;
   }
 
-  /** Runs everything. @throws Error when a restored moment is wrong */
+  /**
+   * Runs the simulation.
+   * @throws Error if a restored state is wrong
+   */
   async run(): Promise<void> {
     this.#inBackground(1, 40, async () => {
       await this.#log.grow();
-      // Sometimes nobody writes for a while.
+      // Occasionally pause all writes for a while.
       if (this.#aim === 'answers' && this.#random.int(1, 20) === 1) {
         await this.#log.pause(500, 3000);
       } else if (!this.#isPlanned && this.#random.int(1, 1000) === 1) {
@@ -107,7 +131,8 @@ export class SimulatedWorld {
     for (const [at, member] of this.#members.entries()) {
       this.#inBackground(10, 60, async () => {
         const committed = this.#log.entries.length;
-        // Only as long as C servers lead, the archive depends on messages that arrive in time.
+        // Occasionally deliver a message late, but not while a C server is the leader, because the
+        // archive then relies on messages arriving on time.
         const mayBeLate = !this.#isOldLeader && !this.#isCalm;
         const isLate = mayBeLate && this.#random.int(1, 100) === 1;
         await this.#log.pause(1, isLate ? 20 * latencyMs : latencyMs);
@@ -117,7 +142,8 @@ export class SimulatedWorld {
       this.#start(at);
     }
     this.#inBackground(10_000, 90_000, async () => {
-      // A writer that becomes the leader hands over to a follower, and the archive stands still for some seconds.
+      // Stop changing the leader once the faults have ended. A writer that becomes leader hands the
+      // archive over to a follower, which would stall archiving for a few seconds.
       if (this.#isCalm) return;
       const leader = this.#random.int(0, 2);
       for (const [at, member] of this.#members.entries()) member.isLeader = at === leader;
@@ -141,7 +167,10 @@ export class SimulatedWorld {
     return this.#aim === 'answers' || this.#aim === 'expiry';
   }
 
-  /** One clock is wrong for a while: that of the leader, or that of a server that may write the archive. */
+  /**
+   * Skews one clock for a while: either the leader's, or that of a server that may write the
+   * archive.
+   */
   async #jump(): Promise<void> {
     if (this.#isCalm) return;
     const { int } = this.#random;
@@ -153,7 +182,7 @@ export class SimulatedWorld {
     this.#clockErrorsMs.fill(0);
   }
 
-  /** Makes a copy of the archive or of all data directories, and puts it back later. */
+  /** Copies the archive or all data directories, and restores the copy later. */
   async #goBack(): Promise<void> {
     const [length, objects] = [this.#log.entries.length, new Map(this.#bucket.objects)];
     await this.#log.pause(100, 20_000);
@@ -171,7 +200,7 @@ export class SimulatedWorld {
     }
   }
 
-  /** Everything works again. Then the archive must become complete. */
+  /** Repairs all faults, after which the archive must become complete. */
   async #end(): Promise<void> {
     this.#isCalm = true;
     this.#bucket.deathAt = () => undefined;
@@ -195,7 +224,10 @@ export class SimulatedWorld {
     await this.#check(false);
   }
 
-  /** What was complete once stays complete, also when another server writes. */
+  /**
+   * Checks that the archive's recovery point never moves backwards, even when another server takes
+   * over as the writer.
+   */
   #watchClaim(): void {
     const bytes = this.#bucket.objects.get('cluster/writer');
     const { completeMs = 0 } = bytes === undefined ? {} : decodeHolder(bytes);
@@ -207,7 +239,7 @@ export class SimulatedWorld {
     this.#claimedMs = completeMs;
   }
 
-  /** What any server calls complete is in the bucket at that moment. */
+  /** Checks that everything that any server reports as archived is already in the bucket. */
   #watchContent(): void {
     const completeMs = this.#claims().at(-1) ?? 0;
     const missing = this.#missingBefore(completeMs);
@@ -216,14 +248,17 @@ export class SimulatedWorld {
     this.#problem ??= `a server says that everything up to ${until} is in the archive, but entry ${missing.index} is not`;
   }
 
-  /** As long as everything works, no write is missing in the bucket after the interval. */
+  /**
+   * Checks that, in the absence of faults, every write reaches the bucket within the backup
+   * interval (`#intervalMs`).
+   */
   #watchAge(): void {
     const missing = this.#missingBefore(this.#log.wallMs - this.#intervalMs);
     if (missing === undefined) return;
     this.#problem ??= `entry ${missing.index} is not in the archive after ${this.#intervalMs} ms, although everything works`;
   }
 
-  /** A write that was acknowledged before this time, and is not in the bucket. */
+  /** Returns a write that was acknowledged before `timeMs` but is not in the bucket. */
   #missingBefore(timeMs: number): Write | undefined {
     const write = this.#log.writes.findLast(({ acknowledgedMs }) => acknowledgedMs < timeMs);
     return write === undefined || write.index <= this.#bucket.lastEntry ? undefined : write;
@@ -284,7 +319,10 @@ export class SimulatedWorld {
     this.#lives[at] = life;
   }
 
-  /** The answer of the leader. Sometimes it is a C server, which does not know the question. */
+  /**
+   * Simulates asking the leader for its latest entry. Sometimes the leader is a C server, which
+   * does not support the request.
+   */
   async #newestEntry(): Promise<Index> {
     const slowestMs = this.#isCalm ? latencyMs : 10 * latencyMs;
     await this.#log.pause(1, slowestMs);
@@ -294,7 +332,7 @@ export class SimulatedWorld {
     return index;
   }
 
-  /** A timer of a process: a killed one has none, and a frozen one is late. */
+  /** Runs a process's timer callback: never if the process was killed, and late if it is frozen. */
   #runIn(life: Life, run: () => void): void {
     if (!life.isAlive) return;
     const lateMs = life.frozenUntil - this.#clock.now();
@@ -337,7 +375,7 @@ export class SimulatedWorld {
     Object.assign(weather, { slowMs: 50, failures: 0, full: false });
   }
 
-  /** What the servers say about the age of the archive, the oldest first. */
+  /** Returns the recovery points that the servers report for the archive, oldest first. */
   #claims(): number[] {
     return this.#lives
       .flatMap((life) => (life?.isAlive === true ? (life.writer.progress.completeAt ?? []) : []))
@@ -345,7 +383,10 @@ export class SimulatedWorld {
       .sort((a, b) => a - b);
   }
 
-  /** @param isDisturbed the newest moment may be lost. Earlier moments always may, unless nothing can make a gap */
+  /**
+   * @param isDisturbed whether the latest state is allowed to be missing from the archive. Earlier
+   * states may always be missing, unless the scenario rules out gaps.
+   */
   #check(isDisturbed: boolean): Promise<void> {
     const hasGaps = !this.#isWhole || this.#aim === 'clocks' || this.#aim === 'copies';
     const check = new RestoreCheck(this.#bucket.objects, this.#log, this.#random, this.findings);
@@ -354,7 +395,9 @@ export class SimulatedWorld {
       mayLoseNewest: hasGaps && isDisturbed,
       mayLoseEarlier: hasGaps,
       isChaotic: this.#aim === 'clocks' || this.#aim === 'copies',
-      // A writer learns only at its next renewal that the archive is another one, or has another timeline.
+      // Ignore the reported recovery point while faults can cause gaps. It may be stale, because a
+      // writer does not notice that the archive was replaced or has a new timeline until it renews
+      // its lease.
       claimedMs: hasGaps && isDisturbed ? 0 : (this.#claims().at(-1) ?? 0),
     });
   }

@@ -13,7 +13,7 @@ async function namesOf(store: ObjectStore, folder: string, after?: string): Prom
   return names;
 }
 
-/** What every place for an archive must do. */
+/** Checks the behaviour that every object store must have. */
 async function checkStore(t: Test, store: ObjectStore): Promise<void> {
   t.equal(await store.get('a/none'), undefined);
   t.strictSame(await namesOf(store, 'a/log'), []);

@@ -14,7 +14,7 @@ t.setTimeout(1_200_000);
 
 const takeovers = numberSetting('TAKEOVERS', { short: 1, full: 3 });
 
-/** The server that writes the archive, as another one sees it. Waits until there is one that is not `last`. */
+/** Waits until a server other than `last` is reported as the archive's writer, and returns it. */
 async function writerAfter(cluster: TestCluster, last?: Node): Promise<Node> {
   const witness = cluster.nodes.find((node) => node !== last) as Node;
   let status: Status | undefined;
@@ -29,7 +29,7 @@ async function writerAfter(cluster: TestCluster, last?: Node): Promise<Node> {
   return cluster.at(status?.archive?.writer ?? '');
 }
 
-/** Kills the server that writes, in the middle of one of its next requests to the bucket. */
+/** Kills the writer in the middle of one of its next requests to the bucket. */
 async function killWriting(writer: Node, server: S3Server | undefined, request: number) {
   if (server === undefined) return writer.process.kill();
   let left = request;
@@ -39,7 +39,8 @@ async function killWriting(writer: Node, server: S3Server | undefined, request: 
       server.atPut = undefined;
       await writer.process.kill();
       resolve();
-      // Some requests are carried out although nobody waits for the answer any more.
+      // Let every other interrupted request reach the bucket, since a request can take effect after
+      // its sender has died.
       return request % 2 === 0;
     };
   });

@@ -11,10 +11,11 @@ t.test('a time limit outlives the garbage collector', async (t) => {
   const never = new AbortController().signal;
   const combined = anySignal([never, AbortSignal.timeout(200)]);
   const nested = anySignal([never, anySignal([never, AbortSignal.timeout(200)])]);
-  // A weak reference holds its target until the task that made it has ended.
+  // Yield first, because a WeakRef keeps its target alive until the task that created it ends.
   await setImmediate();
   collectGarbage();
-  // Timers fire in the order of their ends, however busy the machine is.
+  // Waiting a fixed 400 ms is not flaky: timers fire in deadline order however busy the machine is,
+  // so the signals' shorter timeouts expire first.
   await setTimeout(400);
   t.equal(combined.reason?.name, 'TimeoutError');
   t.equal(nested.reason?.name, 'TimeoutError');

@@ -11,7 +11,10 @@ import {
 } from '../../src/base/sql-kinds.ts';
 import { isSingle, statementSpans, statementsOf } from '../../src/base/sql-statements.ts';
 
-/** Checks a function with each text as a string and as bytes. */
+/**
+ * Defines a test of the function `read`. Each row holds an SQL text and the expected result. The
+ * text is passed both as a string and as bytes.
+ */
 function check(name, read, rows) {
   t.test(name, async (t) => {
     for (const [sql, expected] of rows) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
 
-/** The same text as native.py makes of a value. */
+/** Formats a value exactly as native.py does. */
 function shown(value) {
   if (value === null || typeof value === 'bigint') return String(value);
   if (typeof value === 'number') {
@@ -16,7 +16,10 @@ function shown(value) {
 
 const rowOf = (columns, values) => new Map(columns.map((name, at) => [name, shown(values[at])]));
 
-/** A database that is made of changes alone. It refuses each change that does not fit what it has. */
+/**
+ * A copy of a database that is built solely by applying the changes that `ChangeFinder` reports. It
+ * rejects any change that is inconsistent with its current content.
+ */
 export class Copy {
   #schema = new Map();
   #tables = new Map([['sqlite_sequence', new Map()]]);
@@ -26,7 +29,7 @@ export class Copy {
     else this.#changeRow(change);
   }
 
-  /** Throws unless the copy has this content, which native.py has printed. */
+  /** Throws unless the copy matches the content that native.py printed. */
   check({ schema, tables }) {
     const own = [...this.#schema].map(([id, { sql }]) => `${id} ${sql}`);
     assert.deepEqual(own.sort(), schema.toSorted());
@@ -87,7 +90,7 @@ export class Copy {
   }
 }
 
-/** Runs a generator of changes as a server does. */
+/** Runs a change generator to completion, as a server does. */
 export async function changesOf(steps) {
   const changes = [];
   for (const step of steps) {

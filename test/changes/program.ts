@@ -2,7 +2,7 @@ import { quotedName } from '../../src/formats/sql-names.ts';
 
 const odd = quotedName('odd "name", (x)');
 
-/** Each has the columns `k`, `a` and `b`. */
+/** Table definitions, each with the columns `k`, `a` and `b`. */
 const definitions = [
   '(k INTEGER PRIMARY KEY, a, b TEXT)',
   '(a REAL, k integer not null, b, CONSTRAINT "primary" PRIMARY KEY (k DESC))',
@@ -34,7 +34,10 @@ const addedColumns = [
   'AS (1 + 1)',
 ];
 
-/** Random transactions for native.py. Many statements fail, because the program does not follow the schema closely. */
+/**
+ * Generates random transactions for native.py. Many statements fail, because the generator tracks
+ * the schema only loosely.
+ */
 export function randomProgram(random, length) {
   const pick = (list) => list[random.int(0, list.length - 1)];
   const names = ['t', 'u', 'w', 'parent', odd, '"größe 表"'];
@@ -67,7 +70,8 @@ export function randomProgram(random, length) {
     () => `UPDATE OR REPLACE ${table()} SET ${pick(['a', 'b'])} = ${value()} WHERE ${some()}`,
     () =>
       `UPDATE OR REPLACE ${table()} SET k = ${pick([key(), 'k + 1', 'upper(k)'])} WHERE ${some()}`,
-    // The record keeps its size, so SQLite writes only the last overflow page.
+    // This update changes only the last character and keeps the record's size, so SQLite rewrites
+    // just the last overflow page of a long row.
     () =>
       `UPDATE ${table()} SET b = substr(b, 1, length(b) - 1) || ${random.int(0, 9)} WHERE typeof(b) = 'text' AND ${some()}`,
     () => `DELETE FROM ${table()} WHERE ${some()}`,

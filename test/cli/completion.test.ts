@@ -9,7 +9,7 @@ const folder = await temporaryDirectory(t);
 mkdirSync(join(folder, 'zsh'));
 const files = { bash: 'bash', zsh: 'zsh/_dqlited', fish: 'fish' };
 
-/** What a real shell offers for the last word of a line. */
+/** Returns the completions that each real shell offers for the last word of a line. */
 const offers = {
   bash: (line: string) =>
     run(
@@ -19,7 +19,8 @@ const offers = {
     ),
   fish: (line: string) =>
     run('fish', `source ./fish; complete -C ${JSON.stringify(line.replace(/""$/, ''))}`),
-  // zsh completes only on a terminal, with a key. Its line editor is ready when it has switched on bracketed paste (2004).
+  // zsh completes only on a keypress in a terminal. Its line editor is ready once it has enabled
+  // bracketed paste (mode 2004).
   zsh: (line: string) =>
     run(
       'zsh',

@@ -10,7 +10,8 @@ import { rows } from '../storage/damage-rows.ts';
 import type { MemoryDisk } from '../storage/memory-disk.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
-// test/storage/recovery.test.ts starts a server with the same damage.
+// Check that `doctor` predicts the outcome of a server start for each kind of damage in `rows`.
+// test/storage/recovery.test.ts uses the same table to check the actual outcome.
 for (const { damage, make, outcome } of rows) {
   t.test(`doctor predicts what a start does: ${damage}`, async (t) => {
     const disk = await makeDirectory();
@@ -59,7 +60,8 @@ function check(t: Test, copy: string, expected: Outcome, text: Output, report: R
   t.same(errors, []);
   t.equal(text.failure, undefined);
   t.equal(report.lastIndex, loaded?.[2]);
-  // Each file that a start moves aside has a warning. A snapshot and its description share one.
+  // `aside` lists the files that a starting server would move out of the way. `doctor` must warn
+  // about each, although a snapshot and its metadata file share one warning.
   for (const name of aside) {
     const start = join(copy, name.replace('.meta', ''));
     t.ok(
@@ -71,7 +73,7 @@ function check(t: Test, copy: string, expected: Outcome, text: Output, report: R
 
 interface Output {
   readonly out: string;
-  /** The message of the error. Undefined when the command succeeds. */
+  /** The error message, or undefined if the command succeeded. */
   readonly failure: string | undefined;
 }
 

@@ -93,7 +93,8 @@ t.test(
 t.test('a file of libSQL imports with its vector index', async (t) => {
   for (const setting of ['journal_mode=WAL', 'page_size=1024']) {
     const path = join(folder, setting);
-    // As libSQL leaves it: the index itself is empty, because its graph is in tables of its own.
+    // Mimic libSQL's layout: the index itself is empty, because its graph is stored in shadow
+    // tables.
     sqlite(
       path,
       '.dbconfig defensive off',

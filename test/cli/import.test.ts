@@ -22,7 +22,10 @@ const file = (name: string): string => join(folder, name);
 const rows = (count: number, bytes: number): string =>
   `INSERT INTO t(v) WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${count}) SELECT hex(randomblob(${bytes})) FROM n`;
 
-/** Makes an SQLite file with many things in it. */
+/**
+ * Creates an SQLite file with rows, an index, a virtual table and a trigger, and returns its path.
+ * The statements in `first` run before any of these is created.
+ */
 function make(name: string, ...first: string[]): string {
   const path = file(name);
   sqlite(
@@ -31,7 +34,7 @@ function make(name: string, ...first: string[]): string {
     'CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, v TEXT)',
     rows(5000, 20),
     'CREATE INDEX by_v ON t(v)',
-    // Rowids with gaps, in a table without a primary key.
+    // A table without a primary key whose rowids have gaps.
     'CREATE TABLE gaps AS SELECT v FROM t LIMIT 9; DELETE FROM gaps WHERE rowid % 2 = 1',
     'CREATE VIRTUAL TABLE words USING fts5(word)',
     "INSERT INTO words VALUES ('hello world')",
@@ -51,7 +54,7 @@ const targetOf = (database: string, signal?: AbortSignal) => ({
   onProgress: () => {},
 });
 
-/** The whole content as SQL, by native SQLite. */
+/** Returns the database's entire content as SQL, dumped by native SQLite. */
 async function contentOf(database: string, address = daemon.address): Promise<string> {
   const copy = file(`${database}-copy.db`);
   const { code, err } = await dqlited(['dump', '--from', address, database, copy]);
@@ -90,7 +93,7 @@ t.test('what is still in the write-ahead log of a file comes along', async (t) =
   t.equal((await load('open', path)).code, 0);
   t.match(await contentOf('open'), /'newest'/);
 
-  // What is not committed stays away, although some of it is in the log already.
+  // Uncommitted data must not be imported, even though some of it is already in the WAL.
   writer.stdin.write(`PRAGMA cache_size=2; ${beforeEnd}`);
   await once(writer.stdout, 'data');
   t.equal((await load('begun', path)).code, 0);
@@ -165,7 +168,8 @@ t.test('pages that change on their way replace nothing', async (t) => {
 t.test(
   'what a schema needs and dqlited lacks is named; with --force its table can be dropped',
   async (t) => {
-    // The shell of SQLite has all these.
+    // Schemas that need a module, function or collation that the sqlite3 shell has and dqlited
+    // lacks, keyed by the missing feature.
     const schemas = {
       'module fts4': "CREATE VIRTUAL TABLE f USING fts4(body); INSERT INTO f VALUES ('word')",
       'function sha3':
@@ -236,7 +240,7 @@ t.test('clients see the old content, then the new one, and can go on', async (t)
   await database.exec("INSERT INTO t(v) VALUES ('after')");
   t.match(await contentOf('living'), /'after'/);
 
-  // A smaller file takes the place of a larger one.
+  // Replace a large database with a smaller file.
   sqlite(file('tiny'), 'CREATE TABLE t(x)');
   t.equal((await load('living', file('tiny'))).code, 0);
   t.strictSame(await database.query('SELECT * FROM t').all(), []);
@@ -254,12 +258,13 @@ t.test('an interrupted import leaves nothing behind', async (t) => {
     { pageCount, pages: () => pages },
     {
       ...targetOf('interrupted', interrupt.signal),
-      // The server has the first page.
+      // Abort once the server has received the first page.
       onProgress: () => interrupt.abort(),
     },
   );
   await t.rejects(loading);
-  // The server has an empty database for the client until it notices that the connection is closed.
+  // The interrupted import leaves an empty database open on the server until the server notices
+  // that the connection has closed, so poll until that database is gone.
   let attempts = 0;
   await until(
     async () => {

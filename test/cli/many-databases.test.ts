@@ -24,7 +24,8 @@ await Promise.all(
     for (const i of numbers) await create(`d${i}`, 'CREATE TABLE t(a)');
   }),
 );
-// A schema of many pages, with definitions that overflow a page, and with things that are not counted.
+// Create a schema that spans many pages. It includes definitions that overflow a page, and objects
+// such as a view that must not be counted as tables.
 const tables = Array.from(
   { length: 300 },
   (_, i) => `CREATE TABLE t${i}(a UNIQUE /* ${'x'.repeat(20 * i)} */)`,

@@ -24,7 +24,10 @@ const sources = {
   'name.ts': `import { greeting } from './greeting.ts';\nexport const later = () => greeting();\nexport default 'one';`,
 };
 
-/** Builds a program of these sources. */
+/**
+ * Builds a program from `sources`, with the files in `changed` added or replaced. Returns the
+ * output directory.
+ */
 async function build(t: Test, changed: Record<string, string> = {}): Promise<string> {
   const root = t.testdir({ out: {}, ...sources, ...changed });
   const options = { absWorkingDir: root, outdir: join(root, 'out'), logLevel: 'silent' };
@@ -38,7 +41,10 @@ function run(out: string, ...flags: string[]): string {
   return execFileSync(...outside(process.execPath, args), { encoding: 'utf8' });
 }
 
-/** The files with compiled code, and which file each of them is at present. */
+/**
+ * Returns the path and current inode of each V8 code cache file (`*.compiled`) in the directory
+ * `out`.
+ */
 function compiled(out: string): [string, number][] {
   const names = readdirSync(out).filter((name) => name.endsWith('.compiled'));
   return names.sort().map((name) => [join(out, name), statSync(join(out, name)).ino]);

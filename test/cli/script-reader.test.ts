@@ -4,7 +4,8 @@ import { ScriptReader } from '../../src/cli/sql/script-reader.ts';
 t.test('the reader keeps nothing of the statements that it has returned', async (t) => {
   const statement = "INSERT INTO t VALUES ('a; b');";
   const script = Buffer.from(statement.repeat(50_000));
-  // With this size few chunks end between two statements.
+  // Make each chunk one byte longer than 1000 statements, so that few chunks end on a statement
+  // boundary.
   const chunkBytes = 1000 * statement.length + 1;
   const reader = new ScriptReader();
   let [count, largest] = [0, 0];
@@ -15,7 +16,8 @@ t.test('the reader keeps nothing of the statements that it has returned', async 
     }
   }
   t.equal(count, 50_000);
-  // A small buffer is a slice of the pool, which has 64 KiB in Node.js 26.
+  // Allow for the size of Node's buffer pool (64 KiB in Node.js 26), because a small buffer is a
+  // slice of that pool and keeps all of it alive.
   const limit = 2 * Math.max(chunkBytes, Buffer.poolSize);
   t.ok(largest < limit, `a statement holds on to ${largest} bytes`);
 });

@@ -11,7 +11,10 @@ import { bufferedText } from '../support/buffered-text.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 
-/** Control characters that set the title of the window, ring the bell, make text red (in two ways), and delete. */
+/**
+ * Control sequences that set the window title, ring the bell, turn text red (in two ways), and
+ * delete.
+ */
 const parts = ['\u001b]0;x', '\u0007', '\u001b[31m', '\u009b31m', '\u007f'];
 const harmful = parts.join('');
 const harmless = '\\u001b]0;x\\u0007\\u001b[31m\\u009b31m\\u007f';
@@ -27,7 +30,7 @@ t.test('no command prints control characters from names or values on a terminal'
   const daemon = await startDaemon({ directory });
   t.teardown(() => daemon.kill());
   const servers = ['--servers', daemon.address];
-  /** The output of a command on a terminal. `input` is typed into the shell. */
+  /** Returns a command's output on a terminal. `input` is typed into the shell. */
   const outputOf = async (args: readonly string[], input?: string): Promise<string> => {
     const [out, err] = [new PassThrough(), new PassThrough()];
     const keyboard = Object.assign(Readable.from(input === undefined ? [] : [input]), {

@@ -17,7 +17,7 @@ const values: readonly Value[] = [
 ];
 const columns = ['integer', 'float', 'text', 'blob', 'null', 'date', 'boolean'];
 
-/** The output of a row printer. */
+/** Returns the output of a row printer. */
 async function printed(
   format: RowFormat,
   names: readonly string[],

@@ -9,7 +9,7 @@ import { until } from '../support/until.ts';
 const root = join(import.meta.dirname, '../..');
 
 t.test('a server does everything after an upgrade has replaced its files', async (t) => {
-  // An installed package: without sources, so that it builds nothing.
+  // Mimic an installed package, which has no sources and therefore builds nothing.
   const installed = await temporaryDirectory(t);
   for (const path of ['package.json', 'bin', 'dist']) {
     cpSync(join(root, path), join(installed, path), { recursive: true });

@@ -18,7 +18,8 @@ t.test('a running client follows a change of the CA in its directory', async (t)
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE t (x)');
 
-  // A call beside an open transaction needs a new connection.
+  // Empty the CA file, and then force a new connection by running a query while a transaction
+  // occupies the existing one.
   writeFileSync(files.ca, '');
   await database.transaction(async () => t.resolves(database.query('SELECT 1').all()));
   rmSync(files.ca);

@@ -1,6 +1,9 @@
 import { ClientError } from '../../packages/client/src/index.ts';
 
-/** The error of a call that must fail. @throws Error when it succeeds, or fails with another kind of error */
+/**
+ * Returns the error of a call that is expected to fail.
+ * @throws Error if the call succeeds or fails with a different error type
+ */
 export async function clientErrorOf(call: Promise<unknown>): Promise<ClientError> {
   const error = await call.then(
     () => undefined,

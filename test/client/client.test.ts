@@ -348,7 +348,7 @@ t.test('a dump fails with the code `connection` when the server disappears', asy
   let peer: Socket | undefined;
   const server = createServer((socket) => {
     peer = socket;
-    // The beginning of a FILES response with two files. The first one is "app", with 4096 bytes.
+    // The start of a FILES response with two files, the first of which is "app" with 4096 bytes.
     const begin = Buffer.alloc(32);
     begin.set([100, 0, 0, 0, 9], 0);
     begin[8] = 2;

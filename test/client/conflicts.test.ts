@@ -42,7 +42,9 @@ t.test('a conflict inside a savepoint runs the whole transaction again', async (
   const n = await database.transaction(async (tx) => {
     const found = await tx.query(read).value();
     if (++runs === 1) await database.exec(add);
-    // SQLite chooses the rowid, so this statement takes the lock.
+    // The concurrent update above conflicts with this transaction's read. This INSERT has to take
+    // the write lock, because SQLite must choose its rowid, so the conflict is detected here,
+    // inside the savepoint.
     await tx.savepoint(() => tx.exec('INSERT INTO seen VALUES (?)', [found]));
     return found;
   });
@@ -63,7 +65,10 @@ t.test('with one connection, no statement behind a conflict commits alone', asyn
   t.equal(await one.query(read).value(), before + 1);
 });
 
-/** Lets another transaction add 1 while `request` waits for the lock, after it has read. */
+/**
+ * Runs `request` so that it loses a conflict: it reads the counter, and while it waits for the
+ * write lock, another transaction commits an increment.
+ */
 async function overtaken<T>(request: () => Promise<T>): Promise<T> {
   let answer: Promise<T>;
   await database.transaction(

@@ -3,7 +3,9 @@ import { effectsOf } from '../../packages/client/src/effects.ts';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 
-/** Functions that the client looks for, and keywords that SQLite also accepts as names. */
+/**
+ * Function names that the client looks for, and keywords that SQLite also accepts as identifiers.
+ */
 const words =
   `changes total_changes last_insert_rowid temp temporary pragma explain query plan begin
   end rollback release savepoint attach detach replace trigger view virtual with vacuum "table"

@@ -14,7 +14,8 @@ t.test('no write is doubled or lost, and none stays in doubt, when leaders are l
   t.teardown(() => cluster.stop());
   const database = await cluster.connect('app', { exactlyOnce: true, connections: WRITERS });
   t.teardown(() => database.close());
-  // Nothing in this table would refuse a second execution.
+  // The table has no unique constraint, so a write that is executed twice shows up as a duplicate
+  // row.
   await database.exec('CREATE TABLE writes (writer, number)');
   let doubts = 0;
   subscribe('dqlited:request', (message) => {

@@ -12,7 +12,7 @@ async function scripted(t: Test): Promise<[ScriptedServer, Database]> {
   return [server, database];
 }
 
-/** Waits for a call. @returns "done", or the code of its error */
+/** Waits for a call, and returns "done" or its error code. */
 async function outcome(promise: Promise<unknown>): Promise<string> {
   try {
     await promise;
@@ -64,7 +64,8 @@ t.test('a transaction runs again unless its COMMIT may have been executed', asyn
   const [server, database] = await scripted(t);
   const outcomes: Record<string, string> = {};
   for (const sql of ['BEGIN IMMEDIATE', 'INSERT', 'COMMIT']) {
-    // The connection closes; or the server answers: I am not the leader, I have lost the leadership, I do not know the session.
+    // Try four failures: the connection closes, or the server responds with "not leader" (10250),
+    // "leadership lost" (10506) or "unknown session" (12).
     for (const mishap of ['closed', 10250, 10506, 12] as const) {
       server.fail(sql, mishap);
       let runs = 0;
@@ -199,7 +200,7 @@ t.test('requests to a killed leader are repeated on the next leader', async (t) 
   t.teardown(() => database.close());
   await database.exec('CREATE TABLE notes (text)');
   const note = 'INSERT INTO notes VALUES (?)';
-  // Opens three connections, so that the later calls have one and do not look for the leader.
+  // Open three connections up front, so that later calls do not need to look for the leader.
   await Promise.all([1, 2, 3].map((n) => database.query('SELECT ?', [n]).all()));
   const leader = await cluster.leader();
   const steps = new EventEmitter();
@@ -218,7 +219,8 @@ t.test('requests to a killed leader are repeated on the next leader', async (t) 
   process.kill(leader.process.processId, 'SIGSTOP');
   const waiting = database.transaction((transaction) => transaction.exec(note, ['third']));
   const reading = database.query("SELECT 'read' AS text").all();
-  // Both calls send their first request in this turn. The stopped leader never reads it.
+  // Both calls send their first request in this event loop turn. The leader is paused, so it never
+  // reads them.
   await new Promise((resolve) => setImmediate(resolve));
   await leader.process.kill();
   steps.emit('leader is gone');
@@ -238,7 +240,8 @@ t.test(
   async (t) => {
     const cluster = await TestCluster.of(t, 3);
     const { addresses: servers } = cluster;
-    // The deadline is out of reach, so the calls can return only by noticing the silence.
+    // The one-hour timeout never expires during the test, so the calls can return only if the
+    // client detects that the server is unresponsive.
     const options = { servers, database: 'app', timeoutMs: 3_600_000 };
     const database = await connect({ ...options, exactlyOnce: true });
     t.teardown(() => database.close());
@@ -246,7 +249,8 @@ t.test(
     await Promise.all([1, 2, 3].map((n) => database.query('SELECT ?', [n]).all()));
     const leader = await cluster.leader();
 
-    // As if the machine had lost its power.
+    // Freeze the leader to simulate a machine that has lost power: it stops responding, but does
+    // not close its connections.
     process.kill(leader.process.processId, 'SIGSTOP');
     await Promise.all([
       database.exec("INSERT INTO notes VALUES ('once')"),

@@ -8,7 +8,10 @@ const line = (id: number | undefined, cursor?: string): string => {
   return `${JSON.stringify({ cursor, time: 'now', changes })}\n`;
 };
 
-/** A client whose server breaks off in the middle of the second commit, and then sends that commit again. */
+/**
+ * Returns a client whose server disconnects in the middle of the second commit, and then resends
+ * that commit.
+ */
 async function interruptedClient(t: Test): Promise<Database> {
   const server = createServer((socket) => {
     socket.on('error', () => {});

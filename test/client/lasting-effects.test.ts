@@ -5,7 +5,7 @@ import {
   refuseLastingEffects,
 } from '../../packages/client/src/lasting-effects.ts';
 
-/** The message with which a text is refused; "fine" when it is allowed. */
+/** Returns the message with which `sql` is rejected, or "fine" if it is allowed. */
 function reason(sql: string, inTransaction: boolean): string {
   try {
     (inTransaction ? refuseInTransaction : refuseLastingEffects)(effectsOfText(sql));

@@ -7,7 +7,10 @@ import { daemonFor } from '../support/daemon.ts';
 
 const { address } = await daemonFor(t, ['--max-message-size', '64KiB']);
 
-/** Behaves like a TLS socket at its worst: a request counts as unsent until its answer has been delivered. */
+/**
+ * Dials a socket that emulates the worst case of TLS: the callback of each write is delayed until
+ * after the server's response to that write has been delivered.
+ */
 function dialLate(endpoint) {
   const socket = connect(endpoint).on('error', () => {});
   let isHandshake = true;

@@ -1,6 +1,6 @@
 import { ClientError } from '../../packages/client/src/index.ts';
 
-/** What a program knows about its writes. Each has a number. */
+/** Tracks the outcomes of a program's writes, each of which has a unique number. */
 export class Ledger {
   readonly #acknowledged = new Set<number>();
   readonly #refused = new Set<number>();
@@ -18,8 +18,8 @@ export class Ledger {
   }
 
   /**
-   * Does one write, and keeps what its outcome says: `retryable` means that nothing was executed, and the errors of a lost connection that
-   * nobody knows.
+   * Runs one write and records its outcome. A `retryable` error means that nothing was executed,
+   * while a lost connection leaves the write in doubt.
    */
   async write(work: (number: number) => Promise<unknown>): Promise<void> {
     const number = ++this.#last;
@@ -34,7 +34,11 @@ export class Ledger {
     }
   }
 
-  /** @param rows the numbers in the database @param each how many rows a write makes */
+  /**
+   * Compares the database with the recorded outcomes, and describes each discrepancy.
+   * @param rows the write number stored in each row of the database
+   * @param each the number of rows that one write inserts
+   */
   mistakes(rows: readonly number[], each = 1): string[] {
     const counts = new Map<number, number>();
     for (const number of rows) counts.set(number, (counts.get(number) ?? 0) + 1);

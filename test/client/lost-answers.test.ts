@@ -7,15 +7,17 @@ import { freePort } from '../support/server-process.ts';
 import { clientErrorOf } from './client-error.ts';
 
 /**
- * What happens to the next COMMIT. `answer`: the server executes it, and the client does not hear of it. `request`: it never arrives.
- * `late`: it arrives after the client has given it up.
+ * What happens to the next COMMIT:
+ * - `answer`: the server executes it, but the response is lost.
+ * - `request`: it never arrives.
+ * - `late`: it arrives after the client has given up on it.
  */
 type Loss = 'answer' | 'request' | 'late';
 
 let loss: Loss | undefined;
 let arriveLate: () => Promise<void> = async () => {};
 
-/** Passes the bytes of a client on to the server. */
+/** Proxies a client's connection to the server. */
 function pass(client: Socket, port: number): void {
   const server = dial(port, '127.0.0.1');
   let isHeld = false;

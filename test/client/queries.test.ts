@@ -37,7 +37,7 @@ t.test('values in a template are parameters, whatever they contain', async (t) =
   );
   t.strictSame(await database.query(sql`SELECT id FROM notes WHERE id IN ${[]}`), []);
   t.equal(sql.id('a"b').text, '"a""b"');
-  // @ts-expect-error: a text that was put together is no template
+  // @ts-expect-error: a concatenated string is not a template
   t.throws(() => sql('SELECT 1'), { code: 'misuse' });
 });
 

@@ -5,20 +5,28 @@ import { decodeRequest, type Request } from '../../src/protocol/requests.ts';
 import { type Response, responses } from '../../src/protocol/responses.ts';
 import { Writer } from '../../src/protocol/words.ts';
 
-/** How a request fails: the connection closes, at once or after one row, or the server answers with an error code. */
+/**
+ * How a request fails: the connection closes immediately or after one row, or the server responds
+ * with an error code.
+ */
 export type Mishap = 'closed' | 'closed after a row' | number;
 
-/** A fake server without a database. Every request succeeds, but for those that the test makes fail. */
+/** A fake server without a database. Every request succeeds unless the test makes it fail. */
 export class ScriptedServer {
-  /** The SQL of all requests, in order. `prepare: ` marks SQL that was only compiled. */
+  /**
+   * The SQL of every request, in order. The prefix `prepare: ` marks SQL that was only compiled.
+   */
   readonly asked: string[] = [];
   address = '';
-  /** How many times bytes have arrived. */
+  /**
+   * The number of `data` events on the server's sockets, which approximates the number of packets
+   * received.
+   */
   packets = 0;
   readonly #mishaps = new Map<string, Mishap>();
   readonly #sockets = new Set<Socket>();
 
-  /** Starts a server on a free port. The end of the test stops it. */
+  /** Starts a server on a free port, and stops it when the test ends. */
   static async for(t: Test): Promise<ScriptedServer> {
     const server = new ScriptedServer();
     const listener = createServer((socket) => server.#serve(socket));
@@ -31,7 +39,7 @@ export class ScriptedServer {
     return server;
   }
 
-  /** Closes all connections. New ones are accepted. */
+  /** Closes all current connections, but keeps accepting new ones. */
   disconnect(): void {
     for (const socket of this.#sockets) socket.destroy();
     this.#sockets.clear();

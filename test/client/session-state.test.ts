@@ -8,7 +8,7 @@ t.setTimeout(300_000);
 const daemon = await daemonFor(t);
 let count = 0;
 
-/** A client of a new database with the table `t`. */
+/** Connects to a new database with a table `t`. */
 async function open(t, options = {}) {
   const database = await connect({
     servers: [daemon.address],

@@ -3,7 +3,7 @@ import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { ScriptedServer } from './scripted-server.ts';
 
-/** Returns the numbers from 1 to a limit, or their count. */
+/** Builds a query for the numbers from 1 to a limit, or for their count. */
 const series = (what: string) =>
   `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?) SELECT ${what} FROM n`;
 
@@ -18,7 +18,8 @@ t.test('queries that run at the same time leave in one packet', async (t) => {
     await work();
     return server.packets - before;
   };
-  // On a busy machine it takes some rounds until the client has seen that the query is quick.
+  // The client batches only queries that it has measured to be fast. On a busy machine that can
+  // take several rounds, so repeat until the 50 queries fit in 5 packets.
   let packets = 50;
   for (let round = 0; packets > 5 && round < 1000; round++) packets = await packetsOf(readAll);
   t.ok(packets <= 5, `${packets} packets for 50 queries`);

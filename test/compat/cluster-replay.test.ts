@@ -9,20 +9,24 @@ import { intended, intendedDifferences } from './intended-differences.ts';
 import { type Recorded, type RecordingSet, recording, substituted } from './recordings.ts';
 import { type Cast, type Comparison, isSame, replayOn } from './replay.ts';
 
-// One case promotes a server that is offline. The leader gives up only after 50 s.
+// Allow extra time, because one case promotes an offline server and the leader takes 50 s to give
+// up.
 t.setTimeout(300_000);
 
 /** A recording of a cluster, and how to replay it. */
 interface ClusterRecording {
   readonly file: string;
-  /** The port of server 1 in the recording. Server 2 has the next port, and so on. */
+  /** Server 1's port in the recording. The other servers have consecutive ports. */
   readonly firstPort: Record<RecordingSet, number>;
-  /** How many servers to start. The first `voters` of them form the cluster; requests in the recording add the others. */
+  /**
+   * `servers` is the number of servers to start. The first `voters` of them form the initial
+   * cluster, and requests in the recording add the rest.
+   */
   readonly servers: number;
   readonly voters: number;
-  /** The number of the server that a connection of the recording goes to. */
+  /** Returns the number of the server that a recorded connection goes to. */
   serverOf(connection: string): number;
-  /** What to do before the request of a case is sent, by the name of the case. */
+  /** Actions to run before a case's request is sent, keyed by case name. */
   readonly before: Readonly<Record<string, (actions: Actions) => Promise<void>>>;
 }
 
@@ -74,18 +78,24 @@ const recordings: readonly ClusterRecording[] = [
 ];
 
 /**
- * A write does not wait for the write lock, as in the recording. A leader with a slow disk keeps leadership: another
- * leader would give other answers than the recording.
+ * As in the recording, writes do not wait for the write lock. Slow-disk handover is disabled,
+ * because a leader change would alter the responses.
  */
 const flags = ['--busy-timeout', '0', '--slow-disk-handover', '0'];
-/** With this latency the election timeout is 1.5 s. Some requests must arrive within it after a server is killed. */
+/**
+ * The election timeout is 15 times this latency, or 1.5 s. It has to be that long because some
+ * requests must arrive after a server is killed but before the others notice.
+ */
 const LATENCY_MS = 100;
 const FIRST_PORT = 22400;
-/** The number of the role in requests. */
+/** The wire code of the standby role. */
 const STANDBY = 1;
 const SETTLING_MS = 10_000;
 const PATIENCE_MS = 90_000;
-/** The types of LEADER, DUMP and CLUSTER. Their answers depend on what the server has heard from the others. */
+/**
+ * The wire codes of the LEADER, DUMP and CLUSTER requests. Their responses depend on what the
+ * server has learned from its peers, so the replay lets the cluster settle before it sends them.
+ */
 const SETTLING = [0, 15, 16];
 
 t.test(
@@ -119,12 +129,13 @@ t.test(
   },
 );
 
-// This tests the replay itself: C servers of the recorded version must give the recorded answers.
+// This validates the replay itself: C servers of the recorded version must return the recorded
+// responses.
 t.test(
   'C servers give the recorded answers of their own version',
   { skip: cNodeMissing() ?? ciOnly.skip, timeout: 100_000 },
   async (t) => {
-    // This recording takes 50 s and would not test the replay any better.
+    // Skip this recording, which takes 50 s and adds no coverage of the replay.
     const chosen = recordings.filter(({ file }) => file !== '10-assign-timeout');
     await Promise.all(
       chosen.map(async (one, i) => {
@@ -141,7 +152,10 @@ t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 
   const cluster = await MixedCluster.create(t, { firstPort: FIRST_PORT + 90 });
   const { port, address } = await cluster.add('dqlited');
   for (let server = 2; server <= 3; server++) await cluster.add('dqlited', 'spare');
-  /** Replaces the recorded addresses by those of this cluster, because a server accepts only connections of members. */
+  /**
+   * Replaces the recorded addresses with this cluster's, because a server accepts peer connections
+   * only from members.
+   */
   const fromHere = (greeting: Buffer): Buffer =>
     cluster.members.reduce(
       (bytes, member, i) => substituted(bytes, `127.0.0.1:${30110 + i}`, member.address),
@@ -177,7 +191,8 @@ t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 
     await ask(port, request.add(4, `127.0.0.1:${peerPort}`));
     await ask(port, request.assign(4, STANDBY));
 
-    // The message may be longer: the name of the cluster follows, which C servers ignore.
+    // The position of the message's length field, which the comparison ignores. Our message may be
+    // longer than the recorded one, because it appends the cluster name, which C servers ignore.
     const LENGTH = { at: 8, bytes: 4 };
     const withoutLength = (bytes: Buffer): Buffer =>
       Buffer.concat([bytes.subarray(0, LENGTH.at), bytes.subarray(LENGTH.at + LENGTH.bytes)]);
@@ -188,23 +203,27 @@ t.test('servers connect to each other like C servers 1.18.6', { timeout: 60_000 
 const transferCase = 'transfer to dead node';
 
 /**
- * In this case the leader transfers leadership to the only other voter, which is dead. After one election timeout the
- * leader gives up the transfer, and after the same time it notices that it has no majority and steps down. Either can
- * come first. The recorded server gave up the transfer first.
+ * Returns whether a comparison shows that the leader abandoned a leadership transfer before it
+ * stepped down, as the recorded server did. The opposite order is also possible: the transfer's
+ * target is dead and is the only other voter, so the same election timeout both ends the transfer
+ * and makes the leader step down for lack of a quorum.
  */
 function hasGivenUpTransfer({ case: name, equal }: Comparison): boolean {
   return name === transferCase && equal;
 }
 
 /**
- * A write waits for the end of the transfer. If the leader gives up the transfer, the write starts, and then leadership
- * is lost.
+ * Matches the response to a write that was held back during a leadership transfer. If the leader
+ * abandons the transfer, the write starts, and then fails when the leader steps down.
  */
 function isWriteThatWaited({ case: name, actual }: Comparison): boolean {
   return name === 'write during transfer' && actual === 'FAILURE 10506 "leadership lost"';
 }
 
-/** A C server may also notice the lost majority first or give up the transfer first, so these two answers vary. */
+/**
+ * Matches the two cases whose responses vary even on a C server. They depend on whether the leader
+ * first loses its quorum or first abandons its leadership transfer.
+ */
 function isChance({ case: name }: Comparison): boolean {
   return name === transferCase || name === 'write without quorum';
 }
@@ -256,8 +275,8 @@ async function play(
 }
 
 /**
- * Waits until the server would give the recorded answer to a request of type `SETTLING`. When the recording was made,
- * the servers had enough time to hear from each other before each request.
+ * For a request type in `SETTLING`, waits until the server would return the recorded response.
+ * During recording, the servers had time to synchronize before each request.
  */
 async function settle(
   port: number,
@@ -268,7 +287,10 @@ async function settle(
   await until(async () => isSame(expected, { kind: 'message', bytes: await ask(port, bytes) }));
 }
 
-/** Waits until `condition` is true, for at most 10 s. If it is still false then, the comparison of the answers will fail. */
+/**
+ * Waits up to 10 s for `condition`. A timeout is not an error here, since the response comparison
+ * will then fail.
+ */
 async function until(condition: () => Promise<boolean>): Promise<void> {
   const deadline = performance.now() + SETTLING_MS;
   while (!(await condition()) && performance.now() < deadline) {
@@ -276,7 +298,7 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
   }
 }
 
-/** The first `count` bytes of the first connection to `listener` that sends so many. */
+/** Returns the first `count` bytes of the first connection to `listener` that sends that many. */
 async function firstBytes(listener: Server, count: number): Promise<Buffer> {
   return new Promise((resolve) => {
     listener.on('connection', (socket: Socket) => {
@@ -284,7 +306,8 @@ async function firstBytes(listener: Server, count: number): Promise<Buffer> {
       socket.on('error', () => {});
       socket.on('data', (chunk: Buffer) => {
         bytes = Buffer.concat([bytes, chunk]);
-        // The leader also asks who this server is, on another connection. That question is shorter, and gets no answer.
+        // Ignore connections that send fewer bytes. The leader opens one to ask for this server's
+        // identity, which takes only a short request.
         if (bytes.length < count) return;
         socket.destroy();
         resolve(bytes.subarray(0, count));

@@ -15,7 +15,7 @@ const responseNames = [
   'METADATA',
 ] as const;
 
-/** Describes an answer in one line. The table of intended differences has such lines. */
+/** Formats a response on one line, as used in the table of intended differences. */
 export function describeResponse(received: Received): string {
   if (received.kind === 'closed') return 'connection closed';
   if (received.kind === 'silent') return 'no response';
@@ -53,7 +53,7 @@ function describeFiles(body: Buffer): string[] {
   return filesOf(body).map(({ name, bytes }) => `${name} ${bytes.length} bytes`);
 }
 
-/** The files in the body of a FILES answer. */
+/** Decodes the files in the body of a FILES response. */
 export function filesOf(body: Buffer): { name: string; bytes: Buffer }[] {
   const files: { name: string; bytes: Buffer }[] = [];
   let at = 8;

@@ -27,7 +27,9 @@ const topics = [
   '23-raft-connect',
 ];
 
-/** Recorded requests that are malformed on purpose. No other request follows on their connections. */
+/**
+ * Recorded requests that are deliberately malformed. Each is the last request on its connection.
+ */
 const malformed = new Set([
   'handshake unknown 0',
   'handshake unknown 2',
@@ -41,9 +43,10 @@ const malformed = new Set([
 ]);
 
 /**
- * Messages that are not encoded to the same bytes again. `extra`: there are words after the last field, which are
- * ignored. (Some FAILURE answers of C servers begin with old bytes, so that their real text looks like extra words.)
- * `padding`: the padding has old bytes instead of zeros; the values are the same.
+ * Messages that do not re-encode to the same bytes:
+ * - `extra`: ignored words follow the last field. Some FAILURE responses from C servers start with
+ *   stale bytes, so their real text looks like extra words.
+ * - `padding`: the values are the same, but the padding holds stale bytes instead of zeros.
  */
 const inexact = new Map<string, 'extra' | 'padding'>([
   ['02-session EXEC exec prepared, param omitted', 'extra'],
@@ -67,7 +70,10 @@ const upperCased: { readonly [kind: string]: string } = {
   querySql: 'QUERY_SQL',
 };
 
-/** How many messages each set has. The test compares the numbers, so that it cannot skip messages by mistake. */
+/**
+ * The expected message counts for each set of recordings. Checking them ensures that the test
+ * cannot skip messages by accident.
+ */
 const expected = {
   'master-1.18.6': { requests: 493, responses: 517, unrecognized: 21, malformed: 9 },
   'debian-1.11.1': { requests: 432, responses: 434, unrecognized: 3, malformed: 8 },
@@ -103,7 +109,7 @@ for (const set of sets) {
   });
 }
 
-/** The state of one connection of a recording. */
+/** The state of one recorded connection. */
 interface Connection {
   readonly client: Framer;
   readonly server: Framer;
@@ -194,8 +200,8 @@ function replayResponse(
 }
 
 /**
- * Compares the encoded message with the recorded one. `masked` is the recorded body with zeros as padding. It is used
- * only for messages that `inexact` lists with 'padding'.
+ * Compares the re-encoded message with the recorded one. `masked` is the recorded body with its
+ * padding zeroed, and is used only for messages that `inexact` marks as 'padding'.
  */
 function compare(
   title: string,
@@ -215,7 +221,7 @@ function compare(
   if (!sameHeader || !isAllowed) tally.wrong.push(`${title}: ${frame.body.toString('hex')}`);
 }
 
-/** The body with zeros as the padding after the types of the parameters. */
+/** Returns the body with the padding after the parameter types zeroed. */
 function withoutPadding(frame: Frame, request: Request): Buffer {
   if (!('parameters' in request)) return frame.body;
   const { types, values } = request.parameters;
@@ -234,7 +240,7 @@ function sameParameters(request: Request): boolean {
       Buffer.from(again.values).equals(request.parameters.values)
     );
   } catch (error) {
-    // Some recorded requests have wrong types or values on purpose.
+    // Some recorded requests deliberately have invalid types or values.
     return error instanceof WireError;
   }
 }

@@ -16,7 +16,9 @@ import { type Comparison, expectation, replay } from './replay.ts';
 
 t.setTimeout(300_000);
 
-/** The recordings of single servers. Those in one group were made on the same server, in this order. */
+/**
+ * The single-server recordings. Those in a group were recorded on the same server, in this order.
+ */
 const groups = [
   ['01-handshake'],
   ['02-session'],
@@ -28,10 +30,11 @@ const groups = [
   ['20-go-dqlite-v3', '21-shell-1.11.5'],
 ] as const;
 
-/** In recording 07 the server waited for the write lock for this time. */
+/** Match the busy timeout with which recording 07 was made. */
 const flags = ['--busy-timeout', '300'];
 
-// This tests the replay itself: a C server of the recorded version must give the recorded answers.
+// This validates the replay itself: a C server of the recorded version must return the recorded
+// responses.
 t.test(
   'a C server gives the recorded answers of its own version',
   { skip: cNodeMissing() ?? ciOnly.skip },
@@ -99,8 +102,8 @@ t.test('test/compat/README.md has all intended differences', (t) => {
 });
 
 /**
- * Returns the events of each connection separately, with another database name for each. In this recording each
- * connection had a new server; here all connections go to the same server.
+ * Splits the events by connection, and gives each connection its own database name. Each connection
+ * was recorded against a fresh server, but here they all share one.
  */
 function splitByConnection(events: readonly Recorded[]): Recorded[][] {
   const connections = [...new Set(events.map(({ connection }) => connection))];
@@ -112,7 +115,7 @@ function splitByConnection(events: readonly Recorded[]): Recorded[][] {
   });
 }
 
-/** The recordings of clusters are replayed in cluster-replay.test.ts. */
+/** Cluster recordings are replayed in cluster-replay.test.ts instead. */
 function isReplayedHere({ file }: IntendedDifference): boolean {
   return file === '11-crashes' || groups.flat().some((name) => name === file);
 }

@@ -2,15 +2,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 
-/** One line of a recording: a message, or another event such as the end of a connection. */
+/** One line of a recording: a message, or another event such as a closed connection. */
 export interface Recorded {
-  /** The name of the case. A request and its answers have the same name. */
+  /** The name of the case, shared by a request and its responses. */
   readonly name: string;
   /** Describes an event that is not a message. */
   readonly note: string;
-  /** From the client to the server, or back. */
+  /** Client to server, or server to client. */
   readonly direction: 'c2s' | 's2c';
-  /** The first word of the connection, or complete messages. Empty for events that are not a message. */
+  /** The connection's handshake word, or complete messages. Empty for other events. */
   readonly bytes: Buffer;
   /** The name of the connection in this recording. */
   readonly connection: string;
@@ -28,7 +28,10 @@ export function recording(set: RecordingSet, name: string): Recorded[] {
   });
 }
 
-/** The address of the recorded server: the most frequent address in the answers, or else in the requests. */
+/**
+ * Infers the recorded server's address: the most frequent one in the responses, or failing that in
+ * the requests.
+ */
 export function recordedAddress(events: readonly Recorded[]): string | undefined {
   for (const wanted of ['s2c', 'c2s']) {
     const counts = new Map<string, number>();
@@ -44,7 +47,7 @@ export function recordedAddress(events: readonly Recorded[]): string | undefined
   return undefined;
 }
 
-/** Replaces each `from` in `bytes` by `to`. Both must have the same length. */
+/** Replaces every `from` in `bytes` with `to`, which must have the same length. */
 export function substituted(bytes: Buffer, from: string, to: string): Buffer {
   if (from.length !== to.length) throw new Error(`'${from}' and '${to}' differ in length`);
   const result = Buffer.from(bytes);

@@ -4,7 +4,7 @@ import { decodeRows } from '../support/wire-rows.ts';
 import { describeResponse, filesOf } from './describe.ts';
 import { type Recorded, recordedAddress, substituted } from './recordings.ts';
 
-/** A recorded answer, and the answer of the server that is tested. */
+/** A recorded response, and the response of the server under test. */
 export interface Comparison {
   readonly case: string;
   readonly connection: string;
@@ -12,7 +12,7 @@ export interface Comparison {
   readonly equal: boolean;
   readonly recorded: string;
   readonly actual: string;
-  /** An INTERRUPT has stopped the query, and this server sent fewer rows than the recorded one. */
+  /** Whether an INTERRUPT stopped the query after fewer rows than in the recording. */
   readonly cutShort: boolean;
 }
 
@@ -23,21 +23,24 @@ export interface ReplayTarget {
 
 const HANDSHAKE_BYTES = 8;
 const PATIENCE_MS = 10_000;
-/** How long to wait when the recording has no answer. */
+/** How long to wait when the recording has no response. */
 const SILENCE_MS = 300;
 const INTERRUPT_TYPE = 10;
 const EMPTY_TYPE = 8;
 const NOT_LEADER = 10250;
 
-/** The servers that play the roles of the recorded servers. */
+/** The servers that stand in for the recorded ones. */
 export interface Cast {
-  /** The port of the server that a connection of the recording goes to. */
+  /** Returns the port of the server that a recorded connection goes to. */
   portOf(connection: string): number;
-  /** For each address in the recording, the address of the server that replaces it. */
+  /** Maps each recorded address to the address that replaces it. */
   readonly addresses: ReadonlyMap<string, string>;
-  /** Called before each request is sent, to bring the servers into the recorded state. `expected` is the recorded answer. */
+  /**
+   * Called before each request is sent, to bring the servers into the recorded state. `expected` is
+   * the recorded response.
+   */
   before(request: Recorded, expected: Received | undefined): Promise<void>;
-  /** How long to wait for an answer. */
+  /** How long to wait for a response. */
   readonly patienceMs: number;
 }
 
@@ -53,9 +56,9 @@ export function replay(events: readonly Recorded[], target: ReplayTarget): Promi
 }
 
 /**
- * Sends the recorded requests to the servers of `cast`, in the recorded order, and compares each answer with the
- * recorded one. The addresses of the servers are replaced in both directions. `masked` says which bytes are not
- * compared.
+ * Sends the recorded requests to the servers under test in order, and compares each response with
+ * the recorded one. Server addresses are translated in both directions. `masked` defines which
+ * bytes are ignored.
  */
 export async function replayOn(events: readonly Recorded[], cast: Cast): Promise<Comparison[]> {
   const ours = events.map((event) => {
@@ -84,9 +87,12 @@ export async function replayOn(events: readonly Recorded[], cast: Cast): Promise
 
 interface Played {
   readonly wire: WireConnection;
-  /** An INTERRUPT was sent, and its answer EMPTY has not arrived. */
+  /** Whether an INTERRUPT was sent and its EMPTY response is still outstanding. */
   interrupted: boolean;
-  /** The answer EMPTY, if it arrived while the recording still has rows. */
+  /**
+   * The EMPTY response that acknowledges an INTERRUPT, if the server sent it at a point where the
+   * recording still has rows.
+   */
   early: Received | undefined;
   database: string | undefined;
 }
@@ -154,7 +160,9 @@ class Player {
     });
   }
 
-  /** Puts the recorded addresses into an answer, because the real ones are different in each run. */
+  /**
+   * Substitutes the recorded addresses into a response, because the real ones vary from run to run.
+   */
   #asRecorded(received: Received): Received {
     if (received.kind !== 'message') return received;
     const bytes = [...this.#cast.addresses].reduce(
@@ -169,7 +177,10 @@ class Player {
   }
 }
 
-/** What the client gets according to the recording; undefined for events that concern only the server process. */
+/**
+ * Returns what the client should receive according to the recording, or undefined for events that
+ * concern only the server process.
+ */
 export function expectation({ bytes, note }: Recorded): Received | undefined {
   if (bytes.length > 0) return { kind: 'message', bytes };
   if (note.startsWith('SERVER CLOSED')) return { kind: 'closed' };
@@ -181,7 +192,7 @@ function typeOf(received: Received): number {
   return received.kind === 'message' ? received.bytes.readUInt8(4) : -1;
 }
 
-/** Whether two answers are equal, except for the bytes that `masked` hides. */
+/** Returns whether two responses are equal, ignoring the bytes that `masked` hides. */
 export function isSame(expected: Received, actual: Received): boolean {
   if (expected.kind !== 'message' || actual.kind !== 'message')
     return expected.kind === actual.kind;
@@ -189,7 +200,7 @@ export function isSame(expected: Received, actual: Received): boolean {
 }
 
 /**
- * Hides the bytes of an answer that are different even between two servers of the same version: the padding of blobs,
+ * Masks the bytes of a response that differ even between servers of the same version: blob padding,
  * and the pages in a DUMP.
  */
 export function masked(message: Buffer): Buffer {
@@ -211,8 +222,8 @@ function withoutBlobPadding(message: Buffer): Buffer {
 }
 
 /**
- * Keeps only what does not depend on the version of SQLite: the names and sizes of the files, and the header of the
- * database.
+ * Keeps only what is independent of the SQLite version: the file names and sizes, and the database
+ * header.
  */
 function withoutPages(message: Buffer): Buffer {
   const parts: Buffer[] = [message.subarray(0, 8)];
@@ -227,7 +238,10 @@ function withoutPages(message: Buffer): Buffer {
   return Buffer.concat(parts);
 }
 
-/** Waits until the write lock of `database` is free. Without a leader no session holds the lock. */
+/**
+ * Waits until the write lock of `database` is free. Also returns if the server is not the leader,
+ * because only a leader holds write locks.
+ */
 async function untilWritable(port: number, database: string): Promise<void> {
   for (;;) {
     const failure = await lockAndRelease(port, database);

@@ -9,11 +9,14 @@ export interface DiskUnderTest {
   readonly disk: Disk;
   /** An empty directory on the disk. */
   readonly directory: string;
-  /** Whether the directory is on the real file system, so that the tests can also read it with node:fs. */
+  /**
+   * Whether the directory is on the real file system, so that the tests can also read it with
+   * node:fs.
+   */
   readonly real: boolean;
 }
 
-/** An empty directory on the real file system, removed when the test ends. */
+/** Creates an empty directory on the real file system, which is removed when the test ends. */
 export async function realDirectory(t: Test): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'dqlited-disk-'));
   t.teardown(() => rm(directory, { recursive: true, force: true }));
@@ -119,7 +122,7 @@ async function log(t: Test, { disk, directory, real }: DiskUnderTest): Promise<v
     const part = memory.subarray(0, (blocks ?? 0) * blockBytes).fill(write + 1);
     await file.writeDurably(part, (from ?? 0) * blockBytes);
     part.copy(expected, (from ?? 0) * blockBytes);
-    // Later changes of the memory do not change the file.
+    // Modifying the buffer afterwards must not change the file.
     memory.fill(0xee);
     t.ok((await readWhole(disk, path)).equals(expected), `write ${write} is in its place`);
   }
@@ -132,7 +135,7 @@ async function log(t: Test, { disk, directory, real }: DiskUnderTest): Promise<v
   if (real) t.same(await readdir(directory), ['log'], 'no other file is left behind');
 }
 
-/** The test for a disk that has the optional `createLog`. */
+/** Tests a disk that implements the optional `createLog`. */
 export async function createLogConformance(t: Test, disk: Disk): Promise<void> {
   const directory = await realDirectory(t);
   if (disk.createLog === undefined) throw new Error('this disk has no createLog');

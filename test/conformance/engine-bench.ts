@@ -7,13 +7,13 @@ import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import type { Image } from '../../src/vfs/versions/image.ts';
 
-/** A value of SQL: a text is a string, a blob is a Buffer. */
+/** An SQL value. TEXT is a string, and a BLOB is a Buffer. */
 export type TestValue = bigint | number | string | Buffer | null;
 
 /** Creates an engine of the build under test. */
 export type EngineMaker = () => Engine;
 
-/** An SQL connection with short methods for tests. */
+/** An SQL connection with convenience methods for tests. */
 export class TestConnection {
   readonly inner: Connection;
 
@@ -21,7 +21,9 @@ export class TestConnection {
     this.inner = inner;
   }
 
-  /** Runs every statement of `sql`; parameters go to the first one. Returns all rows. */
+  /**
+   * Runs every statement in `sql`, binding the parameters to the first one, and returns all rows.
+   */
   run(sql: string, parameters: readonly TestValue[] = []): TestValue[][] {
     const bytes = Buffer.from(sql);
     const rows: TestValue[][] = [];
@@ -39,21 +41,21 @@ export class TestConnection {
     }
   }
 
-  /** The only value of the only row. */
+  /** Returns the result of a query that yields exactly one value. */
   value(sql: string, parameters: readonly TestValue[] = []): TestValue {
     const [row, ...others] = this.run(sql, parameters);
     assert(row !== undefined && row.length === 1 && others.length === 0, 'one value');
     return row[0] ?? null;
   }
 
-  /** The first column of all rows, as one text. */
+  /** Returns the first column of every row, joined into one string. */
   column(sql: string): string {
     return this.run(sql)
       .map(([first]) => String(first))
       .join(' ');
   }
 
-  /** The result of a query for a small integer. */
+  /** Returns the result of a query that yields a small integer. */
   count(sql = 'SELECT count(*) FROM t'): number {
     return Number(this.value(sql));
   }
@@ -69,7 +71,9 @@ export class TestConnection {
   }
 }
 
-/** An engine and a database `db`, as on one server. */
+/**
+ * A test fixture with an SQLite engine and one database named `db`, set up as on a single server.
+ */
 export class Bench {
   readonly store = new PageStore();
   readonly database: Database;
@@ -85,7 +89,10 @@ export class Bench {
     return new TestConnection(this.engine.connect(database));
   }
 
-  /** `count` connections, and `t(a INTEGER PRIMARY KEY, b TEXT)` with the row (1, 'one') committed. */
+  /**
+   * Opens `count` connections, and commits a table `t(a INTEGER PRIMARY KEY, b TEXT)` with the row
+   * (1, 'one').
+   */
   connectAll(count: number): TestConnection[] {
     const connections = Array.from({ length: count }, () => this.connect());
     connections[0]?.run(
@@ -95,7 +102,10 @@ export class Bench {
     return connections;
   }
 
-  /** Commits all speculative transactions. Returns copies of their pages. */
+  /**
+   * Commits all speculative transactions (those that SQLite has finished but Raft has not yet
+   * committed). Returns copies of their pages.
+   */
   commitAll(): CapturedPage[][] {
     const committed: CapturedPage[][] = [];
     while (this.database.speculativeCount > 0) {
@@ -107,14 +117,17 @@ export class Bench {
     return committed;
   }
 
-  /** Whether the page store holds only the pages of the committed version. */
+  /**
+   * Whether no pages have leaked: no version of the database is pinned, and the page store holds
+   * only the pages of the committed version.
+   */
   get tidy(): boolean {
     const { database } = this;
     return database.pinCount === 0 && database.countPages() <= database.committedPageCount;
   }
 }
 
-/** The committed version of a database, as the bytes of a file. */
+/** Returns the committed version of a database as a file image. */
 export function imageOf(database: Database): Buffer {
   const pinned: Image = database.pinCommitted();
   const file = Buffer.alloc(pinned.pageCount * 4096);
@@ -125,7 +138,7 @@ export function imageOf(database: Database): Buffer {
   return file;
 }
 
-/** The code of the error that `run` throws; 0 when it does not throw. */
+/** Returns the code of the error that `run` throws, or 0 if it succeeds. */
 export function codeOf(run: () => unknown): number {
   try {
     run();
@@ -136,7 +149,7 @@ export function codeOf(run: () => unknown): number {
   }
 }
 
-/** The code and the message of the error that `run` throws. */
+/** Returns the code and message of the error that `run` throws. */
 export function failureOf(run: () => unknown): readonly [number, string] | undefined {
   try {
     run();
@@ -147,7 +160,7 @@ export function failureOf(run: () => unknown): readonly [number, string] | undef
   }
 }
 
-/** An `INSERT` of rows `first` to `last` into `t`, each with `bytes` bytes of text. */
+/** Builds an `INSERT` of rows `first` to `last` into `t`, each with `bytes` bytes of text. */
 export function fill(first: number, last: number, bytes: number): string {
   return (
     `WITH RECURSIVE q(i) AS (SELECT ${first} UNION ALL SELECT i + 1 FROM q WHERE i < ${last}) ` +

@@ -2,7 +2,10 @@ import type { Test } from 'tap';
 import { deepStatements } from '../support/deep-statements.ts';
 import { Bench, type EngineMaker, failureOf, type TestConnection } from './engine-bench.ts';
 
-/** Statements that would exhaust the stack fail without harm to others. Usual statements are not affected. */
+/**
+ * Tests that statements that would overflow the stack fail without harming other connections, and
+ * that ordinary statements are unaffected.
+ */
 export function depthConformance(t: Test, make: EngineMaker): void {
   t.test('a statement that is nested too deeply fails, and other connections go on', (t) => {
     for (const { name, setUp, sql, failure } of deepStatements) {

@@ -22,7 +22,10 @@ export type LimitedEngineMaker = (limits: {
   stepsPerCheck?: number;
 }) => Engine;
 
-/** Interrupts, limits and failures inside SQLite: a client may cause them, and other clients must not be harmed. */
+/**
+ * Tests interrupts, limits and failures inside SQLite. One client can cause them, but they must not
+ * harm other clients.
+ */
 export function failureConformance(t: Test, make: EngineMaker, limited: LimitedEngineMaker): void {
   t.test(
     'an interrupted statement fails with 9, and an interrupted write rolls back its transaction',
@@ -63,7 +66,7 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
     connection.run(`WITH RECURSIVE q(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM q WHERE i < 2000)
       INSERT INTO t(b) SELECT zeroblob(3000) FROM q`);
     bench.commitAll();
-    // SQLite must read the pages again.
+    // Use a new connection, so that SQLite has to read the pages again.
     const reader = bench.connect();
     let questions = 0;
     let interruptions = 0;
@@ -234,7 +237,8 @@ export function failureConformance(t: Test, make: EngineMaker, limited: LimitedE
     );
     a.run(fill(2, 20_000, 1000));
     bench.commitAll();
-    // This fails only when the build keeps the rollback journal in the engine's memory.
+    // Updating every page runs out of memory (SQLITE_NOMEM, 7) in builds that keep the rollback
+    // journal in the engine's memory, and succeeds in the others.
     const everyPage = codeOf(() => a.run("UPDATE t SET b = b || 'x'"));
     t.ok(everyPage === 7 || everyPage === 0);
     t.notOk(bench.engine.broken);

@@ -4,7 +4,10 @@ import type { CapturedPage } from '../../src/vfs/files/paged-database.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { Bench, codeOf, type EngineMaker, fill, type TestConnection } from './engine-bench.ts';
 
-/** After a loss of leadership the speculative transactions are dropped, and no connection may see them any more. */
+/**
+ * Tests that losing leadership drops the speculative transactions (those that SQLite has finished
+ * but Raft has not yet committed), and that no connection sees them afterwards.
+ */
 export function leadershipConformance(t: Test, make: EngineMaker): void {
   const setUp = () => {
     const bench = new Bench(make);
@@ -218,8 +221,9 @@ export function leadershipConformance(t: Test, make: EngineMaker): void {
 type Four = [TestConnection, TestConnection, TestConnection, TestConnection];
 
 /**
- * `writer` sets `t.b` to 'AAA'. Returns the same pages with 'BBB' instead, as another leader could have written them. They
- * have the same change counter as the transaction of `writer`.
+ * Has `writer` set `t.b` to 'AAA', and returns the same pages with 'BBB' instead, as another leader
+ * might have written them. The returned pages have the same change counter as `writer`'s
+ * transaction.
  */
 function remoteVariant(database: Database, writer: TestConnection): CapturedPage[] {
   writer.run("UPDATE t SET b = 'AAA' WHERE a = 1");

@@ -15,10 +15,16 @@ import {
   type TestConnection,
 } from './engine-bench.ts';
 
-/** The page at 1 GiB. SQLite uses its bytes for file locks and never stores content there. */
+/**
+ * The number of the lock-byte page, which starts at offset 1 GiB with 4096-byte pages. SQLite
+ * reserves it for file locks and never uses it for content.
+ */
 const lockPage = 262_145;
 
-/** The pages that a leader sends and a follower applies. Their bytes are also checked with the sqlite3 shell. */
+/**
+ * Tests the pages that a leader sends and a follower applies, and cross-checks them with the
+ * sqlite3 shell.
+ */
 export function replicationConformance(t: Test, make: EngineMaker): void {
   const setUp = () => {
     const bench = new Bench(make);
@@ -178,7 +184,9 @@ export function replicationConformance(t: Test, make: EngineMaker): void {
       [a, b, c].map((k) => codeOf(() => k.count())),
       [1, 1, 1],
     );
-    // The schema cookie starts at 0 again. After the second new table it has the same value as the old schema.
+    // Deleting the database has reset the schema cookie (SQLite's schema version counter) to 0, so
+    // creating two tables brings it back to the value that the other connections have cached. They
+    // must still notice that the schema is different.
     c.run('CREATE TABLE other(z); CREATE TABLE u2(z)');
     bench.commitAll();
     t.same(
@@ -221,7 +229,7 @@ export function replicationConformance(t: Test, make: EngineMaker): void {
       const file = join(t.testdir(), 'new');
       native(file, 'PRAGMA page_size=4096; PRAGMA journal_mode=WAL');
       const expected = execFileSync('head', ['-c', '4096', file]);
-      // Ignore the version of the SQLite library.
+      // Ignore the SQLite version number in the header.
       const ours = emptyDatabasePage();
       expected.copy(ours, 96, 96, 100);
       t.ok(ours.equals(expected));
@@ -310,12 +318,12 @@ function pagesOf(image: Buffer): Buffer[] {
   return pages;
 }
 
-/** The output of the sqlite3 shell. */
+/** Returns the output of the sqlite3 shell. */
 function native(file: string, sql: string): string {
   return execFileSync('sqlite3', [file, sql]).toString().trim();
 }
 
-/** The pages of each transaction that the sqlite3 shell has written to a write-ahead log. */
+/** Returns the pages of each transaction that the sqlite3 shell writes to a write-ahead log. */
 function nativeTransactions(directory: string): { directory: string; sets: CapturedPage[][] } {
   const file = join(directory, 'native');
   const copy = join(directory, 'wal');
@@ -335,7 +343,10 @@ function nativeTransactions(directory: string): { directory: string; sets: Captu
   return { directory, sets: framesOf(execFileSync('cat', [copy])) };
 }
 
-/** The format is https://www.sqlite.org/fileformat2.html#the_write_ahead_log. A frame with a size ends a transaction. */
+/**
+ * Splits a WAL into transactions. A frame with a database size is a commit frame. See
+ * https://www.sqlite.org/fileformat2.html#the_write_ahead_log.
+ */
 function framesOf(wal: Buffer): CapturedPage[][] {
   const sets: CapturedPage[][] = [];
   let pages = new Map<number, CapturedPage>();

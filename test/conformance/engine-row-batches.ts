@@ -14,7 +14,10 @@ import {
 
 const declaredTypes = ['', 'INTEGER', 'REAL', 'TEXT', 'BLOB', 'DATE', 'TIMESTAMP', 'BOOLEAN'];
 
-/** Rows are packed inside the engine if possible. The messages must have the same bytes as when values are read one by one. */
+/**
+ * Tests row packing, in which the engine encodes whole rows into the wire format itself. It must
+ * produce the same messages as reading and encoding the values one by one.
+ */
 export function rowBatchConformance(t: Test, make: EngineMaker): void {
   t.test('packed rows and single values give the same messages', (t) => {
     for (let seed = 1; seed <= 12; seed++) {
@@ -141,14 +144,20 @@ function randomValue(random: Random): TestValue {
   }
 }
 
-/** Bytes with values from `least` to 255. Usually a few bytes, sometimes many. */
+/**
+ * Returns random bytes in the range `least` to 255. The result is usually short, but occasionally
+ * long.
+ */
 function randomBytes(random: Random, least: number): Buffer {
   const kind = random.int(0, 99);
   const length = kind === 0 ? random.int(0, 50_000) : random.int(0, kind < 10 ? 1000 : 30);
   return Buffer.from(Array.from({ length }, () => random.int(least, 255)));
 }
 
-/** Runs a query with and without packing, and compares the messages. Returns the numbers of messages and rows. */
+/**
+ * Runs a query with and without row packing (the engine's fast path for encoding rows), and checks
+ * that the messages are identical. Returns the number of messages and of rows.
+ */
 function compared(t: Test, connection: TestConnection, sql: string, about = sql) {
   const statement = connection.prepare(sql);
   const packed = messagesOf(statement);
@@ -164,7 +173,7 @@ function compared(t: Test, connection: TestConnection, sql: string, about = sql)
   return { messages: packed.rowCounts.length, rows };
 }
 
-/** The messages with the rows of a query, as a session writes them. */
+/** Encodes a query's rows into messages, as a session does. */
 function messagesOf(statement: Statement): { bytes: Buffer; rowCounts: number[] } {
   const to = new Writer();
   const rowCounts: number[] = [];

@@ -2,7 +2,7 @@ import type { Test } from 'tap';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { Bench, codeOf, type EngineMaker, failureOf, TestConnection } from './engine-bench.ts';
 
-/** The settings of a new connection, refused statements, and special names of databases. */
+/** Tests a new connection's settings, rejected statements and special database names. */
 export function settingsConformance(t: Test, make: EngineMaker): void {
   t.test('a new connection reports the settings of WAL mode', (t) => {
     const connection = new Bench(make).connect();
@@ -46,7 +46,8 @@ export function settingsConformance(t: Test, make: EngineMaker): void {
     (t) => {
       const bench = new Bench(make);
       const [connection] = bench.connectAll(1) as [TestConnection];
-      // The pragma, its result, and the value afterwards.
+      // Each row has a pragma assignment, the values that it returns, and the value that the pragma
+      // reports when it is queried afterwards.
       const settings = [
         ['journal_mode = WAL', ['wal'], 'wal'],
         ['JOURNAL_MODE = delete', ['wal'], 'wal'],

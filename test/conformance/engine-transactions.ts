@@ -1,7 +1,7 @@
 import type { Test } from 'tap';
 import { Bench, codeOf, type EngineMaker, fill } from './engine-bench.ts';
 
-/** What the connections of one server see of each other's transactions. */
+/** Tests the isolation between connections on one server. */
 export function transactionConformance(t: Test, make: EngineMaker): void {
   const setUp = (count = 4) => {
     const bench = new Bench(make);

@@ -8,7 +8,7 @@ import {
   type TestValue,
 } from './engine-bench.ts';
 
-/** Parameters, columns and errors: clients get them through the wire protocol. */
+/** Tests parameters, columns and errors, which clients see through the wire protocol. */
 export function valueConformance(t: Test, make: EngineMaker, declaresTypes: boolean): void {
   const setUp = () => {
     const bench = new Bench(make);

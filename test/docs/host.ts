@@ -13,19 +13,24 @@ import { root } from './page.ts';
 const execute = promisify(execFile);
 
 /**
- * A machine of the pages, with its real address in a network namespace. On loopback a server would accept commands that it refuses in
- * a network. A folder stands for the machine's /var/lib, and all hosts share /mnt.
+ * Simulates one of the machines in the manual, using a network namespace with the IP address that
+ * the manual gives it. Loopback would not do, because a server on loopback accepts commands that it
+ * rejects on a network. A temporary directory replaces the machine's /var/lib, and all hosts share
+ * /mnt.
  */
 export class Host {
   readonly ip: string;
   readonly home: string;
   readonly #base: string;
   readonly #network: string;
-  /** The lines that precede each command. */
+  /** Shell lines that run before each command, like a profile. */
   readonly #profile: string[];
   #server: { readonly server: ServerProcess; readonly ready: Promise<void> } | undefined;
 
-  /** The machines 10.0.0.N for these numbers N. The end of the test kills their servers. */
+  /**
+   * Creates the machines 10.0.0.N for the given numbers. Their servers are killed when the test
+   * ends.
+   */
   static async at(t: Test, ...numbers: number[]): Promise<Host[]> {
     const base = await temporaryDirectory(t);
     const ips = numbers.map((number) => `10.0.0.${number}`);
@@ -56,7 +61,10 @@ export class Host {
     ];
   }
 
-  /** Types the lines of a block. A server that one of them starts goes on in the background. @returns the output of the other lines */
+  /**
+   * Runs the lines of a code block, and returns their output. A line that starts a server runs in
+   * the background.
+   */
   async type(block: string): Promise<string> {
     let output = '';
     for (const line of block.trim().split('\n')) {
@@ -68,7 +76,7 @@ export class Host {
     return output;
   }
 
-  /** Does what `systemctl start`, `stop` and `restart` do with the unit of the package. */
+  /** Emulates `systemctl start`, `stop` and `restart` for the package's unit. */
   async #controlService(line: string): Promise<void> {
     if (!line.includes(' start ')) await this.#server?.server.stop();
     if (line.includes(' stop ')) return;
@@ -79,7 +87,7 @@ export class Host {
     await until(hasStarted, () => `the service starts on ${this.ip}`);
   }
 
-  /** Types a command until it succeeds and prints `wanted`. */
+  /** Retries a command until it succeeds and prints `wanted`. */
   async expect(line: string, wanted: RegExp): Promise<void> {
     let output = '';
     const isPrinted = async (): Promise<boolean> => {
@@ -94,15 +102,17 @@ export class Host {
     await until(isPrinted, () => `${line} prints ${wanted} on ${this.ip}, not ${output}`);
   }
 
-  /** Starts a program in the background. The program prints "ready" first. */
+  /** Starts a program in the background. The program must print "ready" once it has started. */
   launch(line: string): void {
     const args = this.#shell(`exec ${line}`);
     this.#server = launchServer({ command: 'ip', args, port: 9001, ready: 'ready' });
-    // `ready` reports a failure.
+    // Suppress the unhandled rejection. Callers of `ready` still see the failure.
     this.#server.ready.catch(() => {});
   }
 
-  /** Waits for the program that was started last. Rejects, with its log, when the program has ended before. */
+  /**
+   * Waits until the most recently started program is ready. Rejects with its log if it exits first.
+   */
   async ready(): Promise<ServerProcess> {
     if (this.#server === undefined) throw new Error(`no server was started on ${this.ip}`);
     await this.#server.ready;
@@ -113,7 +123,7 @@ export class Host {
     await this.#server?.server.kill();
   }
 
-  /** Writes a file of a page into the home folder. */
+  /** Writes one of the manual's example files to this host's home directory. */
   write(name: string, text: string): void {
     writeFileSync(join(this.home, name), this.#here(text));
   }
@@ -123,7 +133,10 @@ export class Host {
     return ['netns', 'exec', this.#network, 'bash', '-ec', script];
   }
 
-  /** Translates the paths of a page. */
+  /**
+   * Rewrites the absolute paths that the manual uses, such as /var/lib, to point into this host's
+   * temporary directory.
+   */
   #here(text: string): string {
     return text.replace(/(?<![\w./-])\/(var\/lib|mnt|etc\/dqlited)\//g, (path, folder) =>
       join(this.#base, folder === 'mnt' ? '' : this.ip, path),

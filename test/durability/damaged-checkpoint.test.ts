@@ -28,7 +28,7 @@ t.test('a server with a damaged checkpoint ends, and its next start has all data
 
   server = await startDaemon({ directory, port, flags });
   t.match(server.log(), /the databases come from the checkpoint/);
-  // The server finds the page, although nobody asks for it.
+  // The server detects the corrupt page even though no query reads it.
   await until(
     () => !server.running,
     () => 'the server serves with a damaged page',
@@ -42,7 +42,7 @@ t.test('a server with a damaged checkpoint ends, and its next start has all data
   connection.close();
 });
 
-/** Changes one byte of a page in a checkpoint. */
+/** Corrupts one byte of a page in a checkpoint. */
 async function damage(path: string): Promise<void> {
   const reading = await new NodeDisk().openForReading(path);
   const from = { path, file: reading, checksum: crc };

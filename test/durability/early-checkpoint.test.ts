@@ -10,7 +10,10 @@ import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 
 t.setTimeout(180_000);
 
-/** The last entry in the checkpoint. 0: the server was just writing the file. */
+/**
+ * Returns the index of the checkpoint's last entry, or 0 if the server was in the middle of writing
+ * the file.
+ */
 async function checkpointIndex(directory: string): Promise<number> {
   const file = await CheckpointFile.open(new NodeDisk(), join(directory, 'checkpoint')).catch(
     () => undefined,
@@ -31,7 +34,8 @@ t.test('a large database gets a checkpoint long before the log has --max-log-siz
 
   server = await startDaemon({ directory, port, flags: ['--max-log-size', '8MiB'] });
   connection = await SqlConnection.open(port, 'early');
-  // The first checkpoints may be for the log that the start has found.
+  // Run several rounds, because the first checkpoints may be triggered by the log entries left over
+  // from before the restart rather than by these writes.
   for (let round = 0; round < 4; round++) {
     const before = await checkpointIndex(directory);
     await connection.exec('UPDATE t SET a = randomblob(3900) WHERE id <= 100');

@@ -12,12 +12,12 @@ import { SqlConnection, WireFailure } from '../support/sql-connection.ts';
 
 t.setTimeout(240_000);
 
-/** The zeroed segments of a server take half of it. */
+/** The disk size. A server's preallocated log segments take up half of it. */
 const DISK_MIB = 48;
 
 const insert = 'INSERT INTO t (body) VALUES (randomblob(65536))';
 
-/** Inserts up to `most` rows, until an insert fails. */
+/** Inserts up to `most` rows, stopping at the first failure. */
 async function insertUntilRefused(
   connection: SqlConnection,
   most: number,
@@ -80,7 +80,7 @@ t.test(
   },
 );
 
-/** Resolves when `check` returns true. `what` describes that state. */
+/** Resolves when `check` returns true. `what` describes the condition. */
 async function until(what: string, check: () => Promise<boolean>): Promise<void> {
   const deadline = performance.now() + 60_000;
   while (!(await check())) {
@@ -121,7 +121,8 @@ t.test(
     t.equal(refusal, undefined, 'the majority accepts writes');
     connection.close();
 
-    // Kill the other follower. Now the leader needs the vote of the full server. That server cannot lead: its log is behind.
+    // Kill the other follower, so that the leader needs the vote of the server with the full disk.
+    // That server cannot become leader itself, because its log is out of date.
     await other.kill();
     const before = await status();
     await leader.kill();
@@ -208,7 +209,7 @@ t.test(
         for (; acknowledged < 2000n; acknowledged++) await connection.exec(insert);
         connection.close();
       } catch {
-        // The client may get any error when the server ends.
+        // The client may see any error when the server exits.
       }
       t.equal(await failing.ended, 1, `${what}: ${failing.log}`);
       const fatal = failing.log.split('\n').filter((line) => /"level":(50|60|"error")/.test(line));

@@ -8,7 +8,10 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(240_000);
 
-/** A server on a small file system, with a table `t` and both spare segments. */
+/**
+ * Starts a server on a small file system, creates a table `t`, and waits until the server has
+ * preallocated both of its spare log segments.
+ */
 async function serverFor(t: Test, flags: readonly string[] = []) {
   const place = await smallFileSystem(t, 64);
   if (place === undefined) return undefined;
@@ -66,7 +69,8 @@ t.test('a statement that is larger than the free space is refused, and others go
 });
 
 t.test('a write that cannot finish has an unknown outcome, and holds up no reader', async (t) => {
-  // Without SQL threads, a transaction is proposed without a look at the free space.
+  // Disable SQL threads, so that the transaction is proposed without a prior check for free space
+  // and runs into the full disk.
   const server = await serverFor(t, ['--sql-threads', '0']);
   if (server === undefined) return;
   const { dump, filler, post } = server;

@@ -8,11 +8,14 @@ import { SqlConnection } from '../support/sql-connection.ts';
 
 t.setTimeout(600_000);
 
-/** Without this setting 128 MiB of the log would stay. */
+/**
+ * Limit the log to 20 MiB. By default the server would retain 128 MiB of it, which would hide the
+ * disk space that the deletion frees.
+ */
 const flags = ['--max-log-size', '20MiB'];
 
 const megabyte = 1_000_000;
-/** A table of 300 MB. */
+/** At about 1 kB per row, this makes a 300 MB table. */
 const rows = 300_000;
 
 t.test('an idle server gives the memory and the disk space of deleted rows back', async (t) => {
@@ -32,7 +35,7 @@ t.test('an idle server gives the memory and the disk space of deleted rows back'
   const mostDisk = 80 * megabyte;
   const isLarge = (): boolean =>
     server.residentBytes() > mostMemory || bytesIn(directory) > mostDisk;
-  // Until all threads have noticed that they are idle.
+  // Wait until all threads have noticed that they are idle.
   for (let second = 0; isLarge() && second < 150; second++) await pause(1000);
   const leftBytes = server.residentBytes() - emptyBytes;
   t.ok(leftBytes <= 80 * megabyte, `${Math.round(leftBytes / megabyte)} MB more than before`);
@@ -100,7 +103,7 @@ async function becomesSmaller(server: ServerProcess, mostBytes: number): Promise
 function bytesIn(directory: string): number {
   let bytes = 0;
   for (const name of readdirSync(directory)) {
-    // A file may have gone since its name was read.
+    // A file may have been deleted since the directory was listed.
     bytes += statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0;
   }
   return bytes;

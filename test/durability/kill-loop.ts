@@ -9,32 +9,42 @@ import { NoAnswer, SqlConnection, WireFailure } from '../support/sql-connection.
 
 const DATABASE = 'durable';
 const CONNECTIONS = 6;
-/** A server is killed after at most this many acknowledged units of the round, and at most this much later. */
+/**
+ * In each round, the kill comes after a random number of acknowledged writes up to this limit,
+ * followed by a random delay of up to `MAXIMUM_DELAY_MS`.
+ */
 const MAXIMUM_ACKNOWLEDGED = 100;
 const MAXIMUM_DELAY_MS = 30;
 const MAXIMUM_START_MS = 600;
 const ROWS_OF_TRANSACTION = 5;
 const MAXIMUM_DATA_BYTES = 12_000;
 
-/** The result of a kill loop. The numbers count units: a unit is a single row, or a transaction with several rows. */
+/**
+ * The result of a kill loop. In its counts, one write is either a single row or a whole multi-row
+ * transaction.
+ */
 export interface KillReport {
-  /** How many processes were killed while they served clients. */
+  /** The number of processes that were killed while serving clients. */
   kills: number;
   acknowledged: number;
-  /** Units without an answer, or with an answer that leaves the outcome open. */
+  /**
+   * The number of writes that received no response, or a response that left the outcome unknown.
+   */
   unanswered: number;
-  /** How many of the unanswered units were stored. */
+  /** The number of unanswered writes that turned out to be stored. */
   unansweredFound: number;
-  /** Describes each error that was found. Empty when there is none. */
+  /** A description of each error found. */
   readonly broken: string[];
 }
 
 /**
- * Kills servers under load, and checks the data after each restart. Each round starts all servers, writes through several
- * connections, and kills servers at a random moment. With several servers it kills one, the leader, two or all of them, and
- * writes more if a majority is left.
+ * Kills servers under load, and verifies the data after each restart. Each round starts all
+ * servers, writes over several connections, and kills servers at a random moment. In a cluster, it
+ * kills one server, the leader, two servers or all of them, and keeps writing if a quorum remains.
  *
- * Every acknowledged unit must be stored exactly once. An unanswered unit must be stored completely and once, or not at all.
+ * Each write (a *unit*) is a single row or a multi-row transaction. An acknowledged write must be
+ * stored exactly once. An unanswered write must be stored either exactly once in full, or not at
+ * all.
  */
 export async function killLoop(
   commands: readonly ServerCommand[],
@@ -78,7 +88,7 @@ export async function killLoop(
   return report;
 }
 
-/** The servers of one cluster. Some of them run, and some were killed. */
+/** The servers of one cluster, each either running or killed. */
 class Servers {
   readonly #commands: readonly ServerCommand[];
   readonly #running = new Map<ServerCommand, ServerProcess>();
@@ -105,7 +115,7 @@ class Servers {
     for (const server of this.#running.values()) await server.stop();
   }
 
-  /** Kills one or more servers at the same time. Returns their number. */
+  /** Kills one or more servers simultaneously, and returns how many. */
   async kill(random: Random): Promise<number> {
     const victims = await this.#victims(random);
     await Promise.all(victims.map((command) => this.#running.get(command)?.kill()));
@@ -113,7 +123,7 @@ class Servers {
     return victims.length;
   }
 
-  /** Starts a server that does not run, and kills it after `afterMs`, which may be before it is ready. */
+  /** Starts a stopped server and kills it after `afterMs`, possibly before it is ready. */
   async startAndKillOne(afterMs: number): Promise<void> {
     const command = this.#commands.find((one) => !this.#running.has(one));
     if (command !== undefined) await startAndKill(command, afterMs);
@@ -135,7 +145,7 @@ class Servers {
   }
 }
 
-/** Connects to the leader. Waits until there is one, as long as `goOn` returns true. */
+/** Connects to the leader, waiting for one as long as `goOn` returns true. */
 async function connectToLeader(servers: Servers, goOn = () => true): Promise<SqlConnection> {
   return (await findLeader(servers, goOn)).connection;
 }
@@ -161,24 +171,24 @@ async function findLeader(
   throw new NoAnswer('the round has ended');
 }
 
-/** Whether an error is expected when servers are killed. */
+/** Returns whether an error is expected while servers are being killed. */
 function isPassing(error: unknown): boolean {
   if (error instanceof WireFailure) return PASSING_CODES.includes(error.code);
   return error instanceof NoAnswer || isNetworkError(error);
 }
 
-/** BUSY of SQLite; "not leader" (not executed); "leadership lost" (the outcome is unknown). */
+/** SQLITE_BUSY, "not leader" (not executed) and "leadership lost" (outcome unknown). */
 const PASSING_CODES = [5, 10250, 10506];
 
 type UnitState = 'sent' | 'acknowledged' | 'unanswered';
 
-/** All units that were sent: their numbers of rows and their outcomes. */
+/** Records the row count and outcome of every write that was sent. */
 class Ledger {
   readonly units: { rows: number; state: UnitState }[] = [];
   #awaited = 0;
   #wake: () => void = () => {};
 
-  /** Resolves when `more` further units are acknowledged. */
+  /** Resolves once `more` additional writes have been acknowledged. */
   untilAcknowledged(more: number): Promise<void> {
     this.#awaited = more;
     if (more === 0) return Promise.resolve();
@@ -218,7 +228,10 @@ async function createTable(servers: Servers): Promise<void> {
   }
 }
 
-/** Writes units until `running.over`, and connects again after expected errors. Returns the text of any other error. */
+/**
+ * Keeps writing until `running.over` is set, reconnecting after expected errors. Returns the
+ * message of any other error.
+ */
 async function load(
   servers: Servers,
   ledger: Ledger,
@@ -282,7 +295,7 @@ async function check(
   if (integrity[0]?.[0] !== 'ok') report.broken.push(`round ${round}: ${String(integrity[0])}`);
 }
 
-/** Runs a query on the leader. Repeats it when the leader changes. */
+/** Runs a query on the leader, retrying if the leader changes. */
 async function query(servers: Servers, sql: string): ReturnType<SqlConnection['query']> {
   for (;;) {
     const connection = await connectToLeader(servers);

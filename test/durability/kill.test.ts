@@ -20,7 +20,7 @@ const seed = numberSetting('KILL_SEED', 1);
 const timeoutMs = 120_000 + rounds * 30_000;
 t.setTimeout(timeoutMs + 120_000);
 
-// Frequent snapshots: some of the kills then happen during a snapshot.
+// Take snapshots often, so that some kills interrupt one.
 const flags = ['--snapshot-threshold', '64', '--snapshot-trailing', '64'];
 
 t.test(
@@ -48,7 +48,7 @@ t.test(
   },
 );
 
-/** Makes a cluster of three voters and stops it. The election timeouts are short, so that the rounds take less time. */
+/** Creates a cluster of three voters and stops it. Short election timeouts keep the rounds fast. */
 async function threeServers(t: Test): Promise<ServerCommand[]> {
   const commands: ServerCommand[] = [];
   const running: ServerProcess[] = [];
@@ -71,7 +71,7 @@ async function threeServers(t: Test): Promise<ServerCommand[]> {
   return commands;
 }
 
-// This checks the kill loop itself, with another implementation of the server.
+// This validates the kill loop itself against another server implementation.
 t.test('a C server passes the kill loop', { skip: cNodeMissing() ?? ciOnly.skip }, async (t) => {
   const directory = await temporaryDirectory(t);
   const options = ['threshold=64', 'trailing=64'];
@@ -96,7 +96,10 @@ t.test('64 connections can insert at the same time without "database is locked"'
   setUp.close();
 });
 
-/** Inserts `rows` rows on each of `connections`, one request at a time. Returns the rows per second of all together. */
+/**
+ * Inserts `rows` rows on each of `connections` connections, one request at a time. Returns the
+ * total rows per second.
+ */
 async function insertRate(port: number, connections: number, rows: number): Promise<number> {
   const opened: SqlConnection[] = [];
   for (let i = 0; i < connections; i++) opened.push(await SqlConnection.open(port, 'many'));

@@ -5,14 +5,14 @@ import { startDaemon } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
 import type { ServerProcess } from '../support/server-process.ts';
 
-/** A server of a cluster, which starts again after it was killed. */
+/** A cluster member that is restarted after it is killed. */
 interface Member {
   readonly id: number;
   readonly directory: string;
   process: ServerProcess;
 }
 
-/** Servers that are killed again and again: a single one, or a cluster. */
+/** A single server or a cluster that is killed repeatedly. */
 export class KilledServers {
   readonly #members: Member[] = [];
   readonly #flags: readonly string[];
@@ -21,7 +21,7 @@ export class KilledServers {
     this.#flags = flags;
   }
 
-  /** Starts `count` servers, with a data directory each in `base`. */
+  /** Starts `count` servers, each with its own data directory under `base`. */
   static async start(
     count: number,
     base: string,
@@ -51,7 +51,7 @@ export class KilledServers {
     return this.#members.map(({ process }) => process);
   }
 
-  /** Kills one server, or all of them, and starts them again. */
+  /** Kills and restarts either one server or all of them. */
   async killSome(random: Random): Promise<void> {
     const chosen = random.int(0, this.#members.length);
     const killed = this.#members.filter((_, i) => i === chosen || chosen === this.#members.length);
@@ -59,7 +59,7 @@ export class KilledServers {
     await Promise.all(killed.map((member) => this.#startAgain(member)));
   }
 
-  /** Stops a server, and starts it again with an empty data directory. */
+  /** Stops a server, and restarts it with an empty data directory. */
   async replace(index: number): Promise<void> {
     const member = this.#members[index];
     if (member === undefined) throw new RangeError(`there is no server ${index}`);

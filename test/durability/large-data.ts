@@ -4,10 +4,12 @@ import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import type { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 
-/** With these flags a server soon has a checkpoint. */
+/**
+ * Flags that make a server take a snapshot every 16 entries, so that it writes a checkpoint soon.
+ */
 export const flags = ['--snapshot-threshold', '16', '--snapshot-trailing', '16'];
 
-/** Adds rows to the table `t`. */
+/** Adds 2048 page-sized rows (8 MiB) to the table `t`. */
 export const insert8MiB = `INSERT INTO t(a) WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2048)
   SELECT randomblob(3900) FROM n`;
 
@@ -15,7 +17,8 @@ export const fingerprint =
   "SELECT count(*), sum(length(a)), group_concat(hex(substr(a, 1, 2)), '') FROM t";
 
 /**
- * Makes a table `t`, and waits for a checkpoint. Databases have one from 64 MiB on, or from a quarter of --memory. A step is 8 MiB.
+ * Creates a table `t`, fills it in steps of 8 MiB, and waits for a checkpoint. Checkpoints start
+ * once the data reaches 64 MiB, or a quarter of --memory.
  */
 export async function fillUntilCheckpoint(
   connection: SqlConnection,
@@ -28,7 +31,7 @@ export async function fillUntilCheckpoint(
     await connection.exec('UPDATE t SET a = randomblob(3900) WHERE id = 7');
   const path = join(directory, 'checkpoint');
   await until(
-    // The checkpoint can be read as soon as it is complete.
+    // Reading the checkpoint fails until it has been written completely.
     async () => (await checkCheckpoint(new NodeDisk(), path).catch(() => undefined)) !== undefined,
     () => 'no checkpoint',
   );

@@ -12,7 +12,7 @@ import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 
 t.setTimeout(120_000);
 
-/** A query that needs some seconds to read all rows. */
+/** Builds a query that takes a few seconds to scan all rows. */
 const slowly = (result: string): string => `SELECT ${result} FROM t WHERE (WITH RECURSIVE n(i) AS
   (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 350 + t.id % 2) SELECT max(i) FROM n) > 0`;
 
@@ -27,7 +27,7 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
   t.teardown(() => server.kill());
   let connection = await SqlConnection.open(server.port, 'large');
   await fillUntilCheckpoint(connection, directory);
-  // These writes are in the log behind the checkpoint.
+  // Make a write after the checkpoint, so that the restart must also replay the log.
   await connection.exec('UPDATE t SET a = randomblob(3900) WHERE id < 9');
   const expected = await connection.query(fingerprint);
   connection.close();
@@ -36,7 +36,8 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
   server = await startDaemon({ directory, port, flags });
   t.match(server.log(), /the databases come from the checkpoint/);
   connection = await SqlConnection.open(server.port, 'large');
-  // Meanwhile all pages come into memory, and the checkpoint is not needed any more.
+  // This slow query is still running when the server finishes loading all pages into memory and
+  // stops using the checkpoint. It must return the right result regardless.
   const client = await connect({ servers: [server.address], database: 'large', timeoutMs: 90_000 });
   t.same(await client.query(slowly('sum(length(a)) AS bytes')).all(), [
     { bytes: 10 * 2048 * 3900 },
@@ -65,7 +66,9 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
   await connection.exec('VACUUM');
   await until(
     async () => {
-      // After a snapshot of the large database the next one is due when the log has grown by a part of its size.
+      // Write 8 MB per attempt until the server takes its next snapshot, which drops the
+      // checkpoint. The previous snapshot covered the large database, so the next is due only once
+      // the log has grown by a fraction of that size.
       await connection.exec('INSERT OR REPLACE INTO t VALUES (11, randomblob(8000000))');
       return sizeOf('checkpoint') === 0;
     },

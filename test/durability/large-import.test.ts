@@ -10,12 +10,15 @@ import { SqlConnection } from '../support/sql-connection.ts';
 
 t.setTimeout(180_000);
 
-/** To run longer by hand: npx tap --test-arg=50 test/durability/large-import.test.ts */
+/** For a longer run: npx tap --test-arg=50 test/durability/large-import.test.ts */
 const kills = Number(process.argv[2] ?? 4);
 const seed = Number(process.argv[3] ?? 1);
 
 const rows = 16_000;
-/** The file has four times as much. */
+/**
+ * The file to import has 16,000 page-sized rows (about 64 MiB), which is four times this memory
+ * limit.
+ */
 const flags = ['--memory', '16MiB'];
 const summary = 'SELECT count(*), sum(length(v)), sum(unicode(substr(v, -1))) FROM t';
 
@@ -62,7 +65,8 @@ t.test('a file larger than the memory becomes a database, or nothing changes', a
     const found = await contentOf('second');
     if (found === newContent) wholes++;
     else t.equal(found, oldContent, 'the old content, or the new one');
-    // An acknowledged import stays.
+    // Once an import has been acknowledged, or the imported content has been seen in any round
+    // (`wholes` counts these), the old content must never come back.
     if (code === 0 || wholes > 0) t.equal(found, newContent);
   }
   t.match(await load('second'), { code: 0 });

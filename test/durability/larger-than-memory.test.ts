@@ -5,18 +5,25 @@ import { SqlConnection } from '../support/sql-connection.ts';
 
 t.setTimeout(120_000);
 
-/** To run longer by hand: npx tap --test-arg=50 test/durability/larger-than-memory.test.ts */
+/** For a longer run: npx tap --test-arg=50 test/durability/larger-than-memory.test.ts */
 const rounds = Number(process.argv[2] ?? 3);
 
 const rows = 6000;
-/** 24 MiB of data. A transaction that changes all of them needs nearly twice the memory, and no more is allowed. */
+/**
+ * The 6000 page-sized rows take about 24 MiB, so they do not fit in this 16 MiB of memory. A
+ * transaction that changes all of them comes close to the server's limit on changed pages, which is
+ * twice `--memory`.
+ */
 const flags = ['--memory', '16MiB'];
 
-/** Text that fills a page, and says to which row and round it belongs. */
+/** Builds an expression for a page-sized string that identifies its row and round. */
 const content = (id: string, round: string): string =>
   `${round} || ' ' || ${id} || replace(hex(zeroblob(1900)), '00', char(65 + ${id} % 26, 66))`;
 
-/** Every row must be of the same round, whatever happens meanwhile. */
+/**
+ * A query that checks for a consistent snapshot: whatever runs concurrently, all rows must be
+ * intact and from the same round.
+ */
 const summary = `SELECT count(*), min(round), max(round), sum(text = ${content('id', 'round')}) FROM t`;
 
 t.test('databases larger than the memory are whole under load and after kill -9', async (t) => {

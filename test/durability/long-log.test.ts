@@ -6,7 +6,7 @@ import { fingerprint, insert8MiB } from './large-data.ts';
 
 t.setTimeout(120_000);
 
-/** No snapshot and no checkpoint: the log holds everything. */
+/** Prevent snapshots and checkpoints, so that the log holds everything. */
 const flags = [
   '--snapshot-threshold',
   '1000000',

@@ -12,7 +12,10 @@ import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 
 t.setTimeout(120_000);
 
-/** Changes one byte in every twentieth page of a checkpoint. Returns the number of these pages. */
+/**
+ * Corrupts one byte in every twentieth page of a checkpoint, and returns the number of corrupted
+ * pages.
+ */
 async function damage(path: string): Promise<number> {
   const reading = await new NodeDisk().openForReading(path);
   const { databases } = await loadGeneration(

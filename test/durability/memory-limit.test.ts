@@ -31,7 +31,8 @@ t.test(
         peakMib < 512,
         `${name}: ${peakMib} MiB at most, ${reasons.length} of ${results.length} refused`,
       );
-      // A client whose message is still arriving loses its connection, and may miss the reason.
+      // Accept connection errors too, because a client that is disconnected while it is still
+      // sending its message may never receive the reason.
       const known = /--memory|--max-client-memory|database is locked|connection/;
       t.same(
         reasons.filter((reason) => !known.test(reason)),

@@ -12,23 +12,23 @@ import { databaseName, rowBytes } from './whole-statements.ts';
 import { makeFile } from './whole-tables.ts';
 
 const execute = promisify(execFile);
-/** No wait for the cluster takes longer, unless something is broken. */
+/** The timeout for any wait on the cluster. Only a real failure takes this long. */
 const patienceMs = 600_000;
 
 export interface MemoryLimitOptions {
-  /** The data directories and the file to import go here. */
+  /** Where the data directories and the file to import are stored. */
   readonly directory: string;
   readonly megabytes: number;
-  /** `--memory-limit` of the servers. */
+  /** The servers' `--memory-limit`. */
   readonly limit: string;
   /** Called after each step, with the peak resident memory of each server during it. */
   readonly onStep: (name: string, seconds: number, peakBytes: readonly number[]) => void;
 }
 
 /**
- * Takes three servers through an import, an UPDATE of every row, and the catch-up by snapshot of
- * a server that has lost its data.
- * @throws Error when a step fails, or leaves the wrong data
+ * Takes three servers through an import, an UPDATE of every row, and a snapshot catch-up of a
+ * server that has lost its data.
+ * @throws Error if a step fails or leaves the wrong data
  */
 export async function runUnderMemoryLimit(options: MemoryLimitOptions): Promise<void> {
   const { directory, limit, megabytes, onStep } = options;
@@ -76,7 +76,9 @@ export async function runUnderMemoryLimit(options: MemoryLimitOptions): Promise<
   }
 }
 
-/** The kernel's high-water mark of resident memory (VmHWM) since the last call, or the start. */
+/**
+ * Returns the peak resident memory (VmHWM) since the previous call or since startup, and resets it.
+ */
 export function takePeakBytes({ processId }: ServerProcess): number {
   const status = readFileSync(`/proc/${processId}/status`, 'utf8');
   writeFileSync(`/proc/${processId}/clear_refs`, '5');
@@ -88,7 +90,10 @@ async function metric(address: string | undefined, name: string): Promise<number
   return Number(new RegExp(`^${name}\\S* (\\S+)`, 'm').exec(text)?.[1]);
 }
 
-/** Waits until every server has applied what any has, and counts the rows of this round on each. */
+/**
+ * Waits until all servers have caught up, and then checks that on each of them `rowCount` rows have
+ * the given value in their `round` column.
+ */
 async function expectRows(addresses: string[], round: number, rowCount: number): Promise<void> {
   const applied = (address: string) => metric(address, 'dqlited_raft_applied_index');
   const newest = Math.max(...(await Promise.all(addresses.map(applied))));

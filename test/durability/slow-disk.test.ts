@@ -9,7 +9,7 @@ import { NoAnswer, SqlConnection, WireFailure } from '../support/sql-connection.
 
 t.setTimeout(240_000);
 
-/** For strace: each durable write of the log takes 20 ms longer. */
+/** An strace injection that delays each durable log write by 20 ms. */
 const delayed = 'pwritev2:delay_enter=20000';
 const WRITERS = 8;
 
@@ -19,7 +19,10 @@ interface Server {
   readonly directory: string;
 }
 
-/** Starts three voters. The first one leads. `slow` is the id of the server with a slow disk; 0 for none. */
+/**
+ * Starts three voters, with the first as leader. `slow` is the id of the server with a slow disk,
+ * or 0 for none.
+ */
 async function threeServers(t: Test, slow: number, flags: readonly string[]): Promise<Server[]> {
   const servers: Server[] = [];
   for (let id = 1; id <= 3; id++) {
@@ -49,7 +52,7 @@ function statusOf({ directory }: Server): Promise<Status> {
   return askControl(directory, 'status', 10_000);
 }
 
-/** The leader, if it is ready for clients. */
+/** Returns the leader, if it is ready for clients. */
 async function leaderOf(servers: readonly Server[]): Promise<Server | undefined> {
   for (const server of servers) {
     const { ready, state } = await statusOf(server);
@@ -69,11 +72,11 @@ async function until(what: string, check: () => Promise<boolean>): Promise<void>
 /** Counts the inserted rows. */
 interface Rows {
   acknowledged: number;
-  /** Rows without an answer: they may or may not be stored. */
+  /** Inserts that got no response, and may or may not be stored. */
   unknown: number;
 }
 
-/** Inserts rows on several connections to the leader, as long as `goOn` returns true. */
+/** Inserts rows over several connections to the leader, as long as `goOn` returns true. */
 async function load(servers: readonly Server[], rows: Rows, goOn: () => boolean): Promise<void> {
   const writer = async (): Promise<void> => {
     while (goOn()) {
@@ -91,7 +94,8 @@ async function load(servers: readonly Server[], rows: Rows, goOn: () => boolean)
         connection.close();
       } catch (error) {
         if (!(error instanceof WireFailure || error instanceof NoAnswer)) throw error;
-        // 10250: it was certainly not executed.
+        // Error 10250 ("not leader") guarantees that the insert was not executed. After any other
+        // error, its outcome is unknown.
         if (sent && !(error instanceof WireFailure && error.code === 10250)) rows.unknown++;
       }
     }

@@ -4,12 +4,15 @@ import { Acknowledgements } from '../multi-server/acknowledgements.ts';
 
 const readEveryMs = 10;
 const insertEveryMs = 50;
-/** Small requests wait for a server that was killed, but not forever. */
+/** Long enough for a killed server to restart. */
 const timeoutMs = 300_000;
 
-/** Clients that read and insert single rows beside long statements. They remember each inserted row, and how long the requests took. */
+/**
+ * Clients that read and insert single rows alongside long statements. They record each inserted row
+ * and the latency of each request.
+ */
 export class SmallRequests extends Acknowledgements {
-  /** Milliseconds of each read since the last call of `longest`. */
+  /** The latency of each read since the last call to `longest`. */
   #readMs: number[] = [];
   #from = performance.now();
   #next = 0;
@@ -23,7 +26,10 @@ export class SmallRequests extends Acknowledgements {
     this.#work = Promise.all([this.#insert(), this.#read(large, hotRows)]);
   }
 
-  /** Reads `hotRows` of the table `t` in the database `large`, and inserts into another database. */
+  /**
+   * Starts clients that read `hotRows` from table `t` in the database `large`, and insert into
+   * another database.
+   */
   static async start(
     servers: readonly string[],
     large: string,
@@ -35,7 +41,7 @@ export class SmallRequests extends Acknowledgements {
     return new SmallRequests(small, await connect({ ...options, database: large }), hotRows);
   }
 
-  /** The longest read and the longest insert since the last call, in milliseconds. */
+  /** Returns the maximum read and insert latencies since the last call, in milliseconds. */
   longest(): { readonly readMs: number; readonly insertMs: number } {
     const inserts = this.acknowledged.filter(({ begunAt }) => begunAt >= this.#from);
     const insertMs = Math.max(0, ...inserts.map(({ begunAt, endedAt }) => endedAt - begunAt));
@@ -45,7 +51,10 @@ export class SmallRequests extends Acknowledgements {
     return { readMs, insertMs };
   }
 
-  /** Ends the clients. @returns what is wrong with the inserted rows, as `compare` does */
+  /**
+   * Stops the clients, compares the stored rows with the inserts that were acknowledged, and
+   * returns any discrepancies.
+   */
   async end(): Promise<ReturnType<Acknowledgements['compare']>> {
     this.#hasEnded = true;
     await this.#work;

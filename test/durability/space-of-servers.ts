@@ -5,9 +5,9 @@ const everyMs = 500;
 const blockBytes = 512;
 
 /**
- * Watches how much of the disk several servers take, with the files that have no name any more.
- * @param servers the process and the data directory of each
- * @returns a function that ends the watch and returns the highest value of each server
+ * Monitors the disk usage of several servers, including open files that have been unlinked.
+ * @param servers the process id and data directory of each server
+ * @returns a function that stops monitoring and returns each server's peak usage
  */
 export function watchSpace(
   servers: readonly (readonly [processId: number, directory: string])[],
@@ -39,7 +39,7 @@ function spaceOf(processId: number, directory: string): number {
   return [...sizes.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-/** Files may vanish at any time. */
+/** Stats a file that may be deleted at any time. */
 function factsOf(path: string): Stats | undefined {
   return statSync(path, { throwIfNoEntry: false });
 }

@@ -7,29 +7,38 @@ const execute = promisify(execFile);
 
 /** A statement that changes a whole table, or the whole database. */
 export interface WholeStatement {
-  /** Gives the statement something to do. */
+  /** Sets up the data that the statement works on. */
   prepare(): Promise<unknown>;
   run(): Promise<unknown>;
-  /** Whether it has happened. @throws Error when a part of it has */
+  /**
+   * Returns whether the statement has taken effect.
+   * @throws Error if it has taken effect only in part
+   */
   hasHappened(): Promise<boolean>;
 }
 
-/** The rows of the table `t`: the number of a round, which UPDATE raises, a key for an index, and a text that says to which row it belongs. */
+/**
+ * The columns of table `t`: a round number that UPDATE increments, a key to index, and filler that
+ * identifies its row.
+ */
 export const columns = 'id INTEGER PRIMARY KEY, round INTEGER, key TEXT, filler BLOB';
 export const rowBytes = 1000;
 
 export const databaseName = 'data';
 
-/** One row in so many is deleted before each VACUUM. */
+/** Before each VACUUM, one row in every 16 is deleted, so that there are free pages to reclaim. */
 const deletedPart = 16;
 
-/** A database with a table `t`, and what is expected of it. */
+/** A database with a table `t`, and its expected state. */
 export class WholeTable {
   readonly #database: Database;
   readonly #servers: readonly string[];
-  /** How many rows there are when there are any. */
+  /**
+   * The number of rows that `t` must have once the import has taken effect. Until then, the table
+   * is empty.
+   */
   #rowCount: number;
-  /** How often an UPDATE has happened. */
+  /** The number of UPDATEs that have taken effect. */
   round = 0;
   #deletions = 0;
 
@@ -39,7 +48,11 @@ export class WholeTable {
     this.#rowCount = rowCount;
   }
 
-  /** In the order in which they run. @param file becomes the content of the database @param emptyFile the same without rows */
+  /**
+   * Returns the statements in the order in which they run.
+   * @param file the file to import
+   * @param emptyFile the same file without rows
+   */
   statements(file: string, emptyFile: string): Readonly<Record<string, WholeStatement>> {
     const database = this.#database;
     return {
@@ -74,7 +87,10 @@ export class WholeTable {
     };
   }
 
-  /** Reads all rows. @returns their number @throws Error when some are of another round, or some are missing */
+  /**
+   * Scans all rows and returns their count.
+   * @throws Error if any are missing or from a different round
+   */
   async #rows(): Promise<number> {
     const [found] = await this.#database
       .query(`SELECT count(*) AS count, min(round) AS least, max(round) AS most,

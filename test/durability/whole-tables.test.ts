@@ -4,7 +4,9 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { changeWholeTables } from './whole-tables.ts';
 
-// `bench/whole-tables.ts` does the same with any size, and prints what each statement needs.
+// This test runs statements that change whole tables, while it kills the server.
+// `bench/whole-tables.ts` runs the same scenario at any database size, and prints each statement's
+// resource usage.
 const kills = numberSetting('WHOLE_KILLS', 1);
 const seed = numberSetting('WHOLE_SEED', 1);
 
@@ -13,7 +15,7 @@ t.setTimeout(300_000);
 t.test('an import, UPDATE, CREATE INDEX and VACUUM happen as a whole or not at all', async (t) => {
   t.comment(`WHOLE_SEED=${seed}`);
   const figures = await changeWholeTables({
-    // The database needs more than the memory.
+    // Make the database (20 MB) larger than the server's memory (16 MiB).
     megabytes: 20,
     memory: '16MiB',
     servers: 1,

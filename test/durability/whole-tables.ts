@@ -18,39 +18,42 @@ import {
 } from './whole-statements.ts';
 
 export interface WholeTablesOptions {
-  /** Data directories and files come here. */
+  /** Where the data directories and files are stored. */
   readonly directory: string;
   readonly servers: number;
   readonly megabytes: number;
-  /** `--memory` of the servers. */
+  /** The servers' `--memory`. */
   readonly memory: string;
-  /** How often servers are killed during each statement. */
+  /** The number of times that servers are killed during each statement. */
   readonly kills: number;
   readonly seed: number;
-  /** Gets a line for each step. */
+  /** Called with a line for each step. */
   readonly progress: (line: string) => void;
 }
 
-/** One statement that nobody disturbed, and the same again with kills. */
+/** The measurements of one statement, run once undisturbed and then again with kills. */
 export interface StatementFigures {
   readonly name: string;
   readonly seconds: number;
-  /** The most that one server needed meanwhile. */
+  /** The peak usage of any one server during the statement. */
   readonly memoryBytes: number;
   readonly diskBytes: number;
-  /** The longest small requests meanwhile. */
+  /** The maximum latencies of the single-row reads and inserts that ran alongside the statement. */
   readonly readMs: number;
   readonly insertMs: number;
-  /** How many of the killed ones have happened. */
+  /**
+   * The number of runs in which the statement took effect even though servers were killed during
+   * it.
+   */
   happened: number;
-  /** Until the servers took the next write after each kill. */
+  /** The time from each kill until the servers accepted the next write. */
   readonly startMs: number[];
 }
 
 /**
- * Changes whole tables with statements that need more than the memory, and kills servers meanwhile. Then it compares the database with the
- * file that it was made from, with native SQLite.
- * @throws Error when anything is wrong
+ * Runs statements that rewrite a table larger than the servers' memory, while killing servers. Then
+ * uses native SQLite to compare the database with the file that it was imported from.
+ * @throws Error if anything is wrong
  */
 export async function changeWholeTables(options: WholeTablesOptions): Promise<StatementFigures[]> {
   const { directory, progress } = options;
@@ -129,7 +132,8 @@ class Run {
         hasHappened = await this.#killDuring(statement, one);
         one.happened += Number(hasHappened);
       }
-      // The next statement needs what this one does.
+      // If the kills prevented the statement from taking effect, run it again, because the next
+      // statement depends on its effect.
       if (!hasHappened) await statement.run();
     }
     return figures;
@@ -141,7 +145,7 @@ class Run {
     this.#database.close();
   }
 
-  /** Runs a statement that nobody disturbs. */
+  /** Measures an undisturbed run of a statement. */
   async #measure(name: string, statement: WholeStatement): Promise<StatementFigures> {
     await statement.prepare();
     const { processes, directories } = this.#servers;
@@ -157,7 +161,7 @@ class Run {
     return { name, seconds, memoryBytes, diskBytes, readMs, insertMs, happened: 0, startMs: [] };
   }
 
-  /** Runs a statement, and kills servers meanwhile. @returns whether the statement has happened */
+  /** Runs a statement while killing servers, and returns whether it took effect. */
   async #killDuring(statement: WholeStatement, figures: StatementFigures): Promise<boolean> {
     await statement.prepare();
     const running = statement.run().then(
@@ -194,7 +198,7 @@ async function secondsOf(run: () => Promise<unknown>): Promise<number> {
   return (performance.now() - begin) / 1000;
 }
 
-/** Makes a database with native SQLite. */
+/** Creates a database with native SQLite. */
 export function makeFile(path: string, rowCount: number): void {
   rmSync(path, { force: true });
   execFileSync('sqlite3', [
@@ -205,7 +209,10 @@ export function makeFile(path: string, rowCount: number): void {
   ]);
 }
 
-/** @throws Error when a row of a server's database is not as in the file, or native SQLite finds the database damaged */
+/**
+ * @throws Error if a server's rows differ from the file's, or if native SQLite finds its database
+ * corrupt
+ */
 function compareWithFile(servers: KilledServers, file: string, dump: string, round: number): void {
   const query = `ATTACH '${file}' AS source; PRAGMA main.integrity_check;
     SELECT count(*) = (SELECT count(*) FROM t) FROM t AS a JOIN source.t AS b USING (id)

@@ -27,7 +27,8 @@ t.test('an application talks to its own server without a socket', async (t) => {
     const database = await server.connect('app');
     await database.exec('CREATE TABLE n (v)');
     await database.transaction((tx) => tx.exec('INSERT INTO n VALUES (?)', ['x'.repeat(2 ** 20)]));
-    // More than may be on its way at a time, in both directions.
+    // The 1 MiB value above and these 20 rows of 1 MiB each exceed the connection's limit on data
+    // in flight, so both directions exercise backpressure.
     const series =
       'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM s LIMIT 20) SELECT x, v FROM s, n';
     let rows = 0;

@@ -18,7 +18,7 @@ t.teardown(() => server.kill());
 
 let databases = 0;
 
-/** A new database with a feed. */
+/** Creates a database with its change feed enabled. */
 async function prepared(t: Test, setup: string) {
   const name = `db${++databases}`;
   await sql(address, name, `CREATE TABLE marker (a); ${setup}`);
@@ -31,7 +31,10 @@ async function prepared(t: Test, setup: string) {
     t.teardown(() => feed.close());
     return feed.until('"cursor"');
   };
-  /** Commits each text by itself, and then a row that every reader gets. */
+  /**
+   * Runs each SQL text as its own transaction, and then inserts a marker row. Every feed subscriber
+   * receives that row, and so can tell when it has seen everything.
+   */
   const commit = async (...texts: string[]): Promise<void> => {
     for (const text of [...texts, "INSERT INTO marker VALUES ('the end')"])
       await sql(address, name, text);

@@ -8,8 +8,11 @@ import { Follower } from './follower.ts';
 import { command } from './subscriber.ts';
 
 /**
- * Consumers of the typed feed of one database, which has the table `checkpoints (n)`. They only collect lines: consumer.py applies those to
- * native SQLite by the rules of the manual, and compares each copy with the dump of each checkpoint.
+ * Verifies that the change feed in its `typed` format is enough to build exact copies of a
+ * database. The database must have a table `checkpoints (n)`, in which the test inserts a row to
+ * mark each point for comparison. The consumers here only collect the feed's lines. consumer.py
+ * then applies those lines to native SQLite by the documented rules, and compares each copy with
+ * the dump taken at each marked point.
  */
 export class ExactCopies {
   readonly #t: Test;
@@ -33,12 +36,14 @@ export class ExactCopies {
     this.#random = seededRandom(seed);
   }
 
-  /** How many `alter` events the first consumer has got. */
+  /** The number of `alter` events that the first consumer has received. */
   get alters(): number {
     return this.#consumers[0].lines.join().split('{"op":"alter"').length - 1;
   }
 
-  /** Starts a consumer of these tables, or of all. Resolves when it has the initial rows. */
+  /**
+   * Starts a consumer of the given tables, or of all tables. Resolves once it has the initial rows.
+   */
   async add(names?: readonly string[]): Promise<void> {
     const tables = names === undefined ? null : ['checkpoints', ...names];
     const parameters = { format: 'typed', ...(tables && { tables: tables.join() }) };
@@ -57,12 +62,18 @@ export class ExactCopies {
     return this.add(names.filter(() => this.#random.int(0, 1) === 0));
   }
 
-  /** Call this after `n` was inserted into `checkpoints`, and before the next write. */
+  /**
+   * Dumps the database. Call this after inserting `n` into `checkpoints`, and before the next
+   * write.
+   */
   dump(n: number): Promise<void> {
     return command(this.#addresses.join(), 'dump', this.#database, join(this.#folder, `${n}.db`));
   }
 
-  /** Returns at how many checkpoints each copy was compared. Rejects if one has differed. */
+  /**
+   * Returns the number of checkpoints at which each copy was compared. Rejects if any copy
+   * differed.
+   */
   async compare(lastCheckpoint: number): Promise<number[]> {
     const readers = [];
     for (const { follower, lines, tables } of this.#consumers) {

@@ -22,7 +22,10 @@ const address = `127.0.0.1:${port}`;
 const server = await startDaemon({ directory: join(await temporaryDirectory(t), 'data'), port });
 t.teardown(() => server.kill());
 
-/** Most seeds run the migrations of ORMs. The others run the program with the awkward table definitions. */
+/**
+ * Most seeds run ORM migrations. The rest run random transactions on tables with unusual
+ * definitions.
+ */
 function programOf(seed: number, random: ReturnType<typeof seededRandom>) {
   if (seed % 4 !== 0) return { ...randomMigrations(random), names: migratedNames };
   const [start, ...steps] = randomProgram(random, 100).steps.filter(Array.isArray);

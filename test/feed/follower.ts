@@ -2,13 +2,22 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../support/until.ts';
 import { Subscriber } from './subscriber.ts';
 
-/** Follows a feed as the manual says, and moves to another server every now and then, also in the middle of a commit. */
+/**
+ * A consumer that reads a database's change feed in the documented way. It occasionally reconnects
+ * to another server, even in the middle of a commit.
+ */
 export class Follower {
-  /** Of the initial rows, and of the last commit. */
+  /**
+   * The feed position (cursor) that came with the initial rows. The `cursor` field below is the
+   * position of the latest commit received.
+   */
   firstCursor;
   cursor;
   connections = 0;
-  /** Lines of large transactions. */
+  /**
+   * The number of feed lines received without a cursor. A large transaction is split over several
+   * lines, and only the last of them has one.
+   */
   linesWithoutCursor = 0;
   database;
   #lastTexts = [];
@@ -17,8 +26,8 @@ export class Follower {
   #running;
 
   /**
-   * @param parameters of every request, besides `initial` and `after`
-   * @param onCommit gets the lines of each whole commit
+   * @param parameters the query parameters of every request, other than `initial` and `after`
+   * @param onCommit called with the lines of each complete commit
    */
   constructor(database, addresses, random, parameters, onCommit) {
     this.database = database;
@@ -27,7 +36,7 @@ export class Follower {
     });
   }
 
-  /** Waits until the last commit with changes contains `text`. */
+  /** Waits until the feed lines of the most recent commit that changed anything contain `text`. */
   async until(text) {
     await until(
       () => this.#failure !== undefined || this.#lastTexts.some((line) => line.includes(text)),

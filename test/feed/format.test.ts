@@ -9,7 +9,10 @@ import { decodeRecords } from '../../src/feed/record.ts';
 import { tableFilter } from '../../src/feed/table-filter.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 
-/** The folder `changes` of a server, and the lines that a reader got from that server. */
+/**
+ * This fixture holds the `changes` directory in which a server stored its change feed, and the
+ * lines that a feed reader received from that server.
+ */
 const fixture = join(import.meta.dirname, '../fixtures/changes-1');
 
 async function load(t, damage = async () => {}, source = fixture) {

@@ -55,7 +55,10 @@ const addedColumns = [
   ],
 ];
 
-/** Random steps, each a list of statements of which any may fail. The migrations are those that Drizzle Kit and Alembic write for SQLite. */
+/**
+ * Generates random steps, each a list of statements that are allowed to fail. The migrations mimic
+ * those that Drizzle Kit and Alembic generate for SQLite.
+ */
 export function randomMigrations(random: Random): { start: string[]; next: () => string[] } {
   const pick = <T>(list: readonly T[]): T => list[random.int(0, list.length - 1)] as T;
   const value = (): string => pick(awkwardValues);

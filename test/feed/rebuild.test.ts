@@ -22,7 +22,10 @@ t.setTimeout(900_000);
 
 const seed = numberSetting('FEED_SEED', 1);
 
-/** Runs statements on whichever server leads, and ignores those that fail: the feed has to tell what was committed. */
+/**
+ * Runs statements on the current leader and ignores failures, since the feed must report whatever
+ * was committed.
+ */
 async function run(addresses, database, statements) {
   for (const address of addresses) {
     const port = Number(address.split(':')[1]);
@@ -52,13 +55,13 @@ function runOnce(addresses, database, statements) {
   );
 }
 
-/** Imports a file that native SQLite has made. */
+/** Imports a file created by native SQLite. */
 async function load(address, database, statements, file) {
   spawnSync('sqlite3', [file], { input: statements.map((one) => `${one};\n`).join('') });
   await command(address, 'import', database, file);
 }
 
-/** Writes a last row, and compares the copy with native SQLite when that row has arrived. */
+/** Writes a final row, waits for it to arrive, and compares the copy with native SQLite. */
 async function finish(reader, database, addresses, folder) {
   const last = [
     'CREATE TABLE IF NOT EXISTS last(x PRIMARY KEY)',
@@ -98,12 +101,13 @@ t.test(
       );
       programs[name] = steps.filter(Array.isArray);
     }
-    // Larger than the memory.
+    // Fill this database with more data than fits in the servers' memory.
     await runOnce(addresses, 'large', [
       'CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, n, body)',
       'REPLACE INTO t SELECT value, 0, hex(randomblob(1000)) FROM generate_series(1, 3000)',
     ]);
-    // These copies are made by the rules of the manual alone, from the typed format and through filters.
+    // These copies are built from filtered feeds in the typed format, using only the documented
+    // rules.
     const migrations = randomMigrations(seededRandom(seed));
     const migrate = (statements) => ['PRAGMA foreign_keys=OFF', ...statements];
     await runOnce(addresses, 'migrated', ['CREATE TABLE IF NOT EXISTS checkpoints (n)']);
@@ -142,7 +146,8 @@ t.test(
     await runOnce(addresses, 'large', ['UPDATE t SET n = n + 1 WHERE id % 4 = 0']);
     await servers.start(addresses.indexOf(leader));
     await load(all, 'plain', randomProgram(random, 0).steps[0], join(folder, 'plain.1'));
-    // In the end no server has recorded the first commits by itself.
+    // Replace every server in turn with an empty one, so that no remaining server was present when
+    // the first commits were made.
     const firstIndex = Math.min(
       ...readers.map(({ firstCursor }) => Number(firstCursor.split('-')[1])),
     );
@@ -212,7 +217,8 @@ t.test(
       await cluster.transaction('app', [`INSERT INTO counter VALUES (${n})`]);
     await cluster.restart(second);
     await linesAfter(second.address, 'app', reader.firstCursor, '"n":59');
-    // A dump of a C server is not one file.
+    // Move leadership to a dqlited server before the final comparison, which needs a dump in a
+    // single file. A C dqlite server does not produce one.
     await cluster.lead(first);
     await finish(reader, 'app', addresses, cluster.directory);
     t.ok(reader.changes > 200, `${reader.changes} changes`);

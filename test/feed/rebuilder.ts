@@ -4,7 +4,7 @@ import { Copy } from '../changes/copy.ts';
 import { Follower } from './follower.ts';
 import { command } from './subscriber.ts';
 
-/** Integers become bigints and floats numbers, as in `Copy`. */
+/** Parses JSON with integers as bigints and floats as numbers, as `Copy` expects. */
 function parseExactly(text) {
   const marked = text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/g, (token) =>
     /^-?\d+$/.test(token) ? `{"#":"${token}"}` : token,
@@ -32,8 +32,9 @@ function changeOf(event) {
 }
 
 /**
- * Keeps a copy of a database from the default format of its feed. `Copy` refuses a change whose old row it does not have, so a change that is
- * missed or comes twice fails at once.
+ * Maintains a copy of a database by applying its change feed, in the default format. `Copy` rejects
+ * a change whose old row differs from the row in the copy, so a missed or duplicated change fails
+ * immediately.
  */
 export class Rebuilder extends Follower {
   copy = new Copy();
@@ -48,7 +49,7 @@ export class Rebuilder extends Follower {
     });
   }
 
-  /** Throws unless native SQLite reads the same from a dump. */
+  /** Throws unless the copy matches what native SQLite reads from a dump. */
   async check(address, folder) {
     const file = join(folder, `${this.database}.db`);
     await command(address, 'dump', this.database, file);

@@ -4,9 +4,9 @@ import { dqlited } from '../support/command-line.ts';
 import { until } from '../support/until.ts';
 import { ask } from '../support/web-client.ts';
 
-/** One connection to a feed, with nothing but Node's HTTP client. */
+/** A connection to a feed that uses only Node's HTTP client. */
 export class Subscriber {
-  /** As they came. */
+  /** The raw lines received. */
   texts = [];
   status = 0;
   hasEnded = false;
@@ -62,7 +62,10 @@ export class Subscriber {
   }
 }
 
-/** The lines with changes from a cursor on, up to the one that contains `last`. Tries again while the server is not ready. */
+/**
+ * Reads a database's change feed from `cursor` up to the line that contains the text `last`, and
+ * returns the lines that have changes. Retries while the server is not ready.
+ */
 export async function linesAfter(address, database, cursor, last) {
   let subscriber: Subscriber;
   await until(
@@ -77,7 +80,7 @@ export async function linesAfter(address, database, cursor, last) {
   return subscriber.texts.filter((text) => !text.endsWith('"changes":[]}'));
 }
 
-/** The cursor of a feed at present. */
+/** Returns a feed's current cursor. */
 export async function cursorNow(address, database) {
   const subscriber = await Subscriber.open(address, `${database}/changes`);
   await subscriber.until('"cursor"');

@@ -8,7 +8,7 @@ import { simpleWidth } from '../../src/formats/text-width.ts';
 const text = (value) => ({ type: 'text', value });
 const integer = (value) => ({ type: 'integer', value: BigInt(value) });
 
-/** What a printer writes, each piece encoded by itself, as a socket gets it. */
+/** Returns a printer's output with each chunk encoded separately, as it would be for a socket. */
 async function piecesOf(format, columns, rows) {
   const pieces = [];
   const write = async (piece) => void pieces.push(Buffer.from(piece));

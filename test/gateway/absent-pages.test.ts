@@ -8,13 +8,16 @@ import { Harness } from './harness.ts';
 const rows = 3000;
 const text = (id: number): string => `row ${id} ${'x'.repeat(1000)}`;
 
-/** A disk that answers at once, or when the test says so. Then the main thread must not wait for it. */
+/**
+ * A fake disk that completes reads immediately or, if `isSlow` is set, only when the test calls
+ * `answer`. While it is slow, a blocking read from the main thread fails the test.
+ */
 class SlowDisk {
   readonly pages: Buffer[] = [];
   isSlow = false;
   #waiting: (() => void)[] = [];
 
-  /** Reads that have begun. */
+  /** The number of reads in flight. */
   get busy(): number {
     return this.#waiting.length;
   }
@@ -47,7 +50,7 @@ class SlowDisk {
   }
 }
 
-/** A server whose database "cold" is only on the disk. */
+/** Creates a server whose database "cold" is only on disk. */
 async function serverWithColdPages(t: Test): Promise<{ harness: Harness; disk: SlowDisk }> {
   const harness = new Harness({ moving: 'long' });
   const writer = await harness.open('cold');
@@ -72,7 +75,7 @@ async function serverWithColdPages(t: Test): Promise<{ harness: Harness; disk: S
   memory.mostFrames = 1;
   while (memory.residentPages > 10) memory.evictSurplus();
   memory.mostFrames = 10_000;
-  // To open the database, SQLite reads its schema.
+  // Opening the database makes SQLite read its schema.
   const reader = await harness.open('cold');
   await reader.query('SELECT 1 FROM t WHERE id = 1');
   disk.isSlow = true;

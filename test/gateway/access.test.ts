@@ -22,7 +22,10 @@ async function shop(): Promise<Harness> {
   return harness;
 }
 
-/** What the client hears. `nothing`: the connection is another server's now. */
+/**
+ * Sends the request of one table row as a client with this role, and returns the response. The
+ * result is `nothing` if the request turned the connection into a peer (Raft) connection.
+ */
 async function answerTo(harness: Harness, role: Role, { send, first }: Row): Promise<string> {
   const client = harness.connect(new GivenIdentity(role, roles[role]));
   if (first !== true && readers.includes(role)) {
@@ -91,7 +94,10 @@ t.test('a stranger is told why, and its connection closes', async (t) => {
   t.ok(client.closed);
 });
 
-/** A client that has "shop" open, and the means to change its rights. */
+/**
+ * Returns a client that has the database "shop" open, and the identity through which its
+ * permissions can be changed.
+ */
 async function connected(harness: Harness, rights: GivenRights) {
   const identity = new GivenIdentity('shop', rights);
   const client: Client = harness.connect(identity);
@@ -109,7 +115,7 @@ t.test('an open connection loses the right to write, and gets it back', async (t
 
   identity.become(roles.grafana);
   const refusal = 'failure 8 shop may only read "shop"';
-  // The same text: the session has kept it compiled.
+  // Reuse the same SQL, whose compiled statement the session has cached.
   t.equal(await client.exec('INSERT INTO t VALUES (2)'), refusal);
   client.send(request.exec(0, [3]));
   t.equal(show(await client.next()), refusal);

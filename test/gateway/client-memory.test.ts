@@ -6,9 +6,10 @@ const kibibyte = 1024;
 const full =
   'failure 7 the memory for clients is used up, and this connection holds the most of it: see --max-client-memory';
 
-/** A harness with 1 MiB of memory for all clients. */
+/** Creates a harness with 1 MiB of memory for all clients. */
 function small(): Harness {
-  // A statement that an SQL thread compiles takes less memory: here the main thread compiles all of them.
+  // Compile every statement on the main thread, because one compiled on an SQL thread takes less
+  // memory.
   const maxTextBytesHere = kibibyte ** 2;
   return new Harness({ limits: { maxClientMemoryBytes: kibibyte ** 2, maxTextBytesHere } });
 }
@@ -122,7 +123,8 @@ t.test('rows of RETURNING count as memory while they wait for the commit', async
 });
 
 t.test('the server stops reading requests of a client that does not read answers', async (t) => {
-  // On an SQL thread a query that waits for its client is not answered yet.
+  // Keep short queries on the main thread. A query on an SQL thread would stay busy until the
+  // stalled client read its rows, but this test needs all requests to be answered.
   const harness = new Harness({ moving: 'long' });
   const client = await harness.open();
   await client.exec('CREATE TABLE t(a)');

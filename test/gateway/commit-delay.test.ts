@@ -4,7 +4,7 @@ import { type Client, Harness, type HarnessOptions, show } from './harness.ts';
 
 const delayMs = 5;
 
-/** The first client has the write lock, and `waiting` others wait for it. */
+/** Sets up one client that holds the write lock, and `waiting` others that are queued for it. */
 async function queueOf(waiting: number, machineLimits: HarnessOptions['machineLimits'] = {}) {
   const harness = new Harness({
     machineLimits: { commitDelay: { ms: delayMs, writers: 2 }, ...machineLimits },
@@ -15,14 +15,14 @@ async function queueOf(waiting: number, machineLimits: HarnessOptions['machineLi
   await clients[0]?.exec('CREATE TABLE t (n)');
   for (const client of clients) client.send(request.execSql('BEGIN IMMEDIATE', []));
   let ended = 0;
-  /** The client that has the lock. It has got the answer to its BEGIN. */
+  /** Returns the client that holds the lock, once it has received the response to its BEGIN. */
   const next = async (): Promise<Client> => {
     const client = clients[ended++];
     if (client === undefined) throw new Error('the queue has more clients');
     await client.expect('result');
     return client;
   };
-  /** The client that has the lock inserts a row, and sends COMMIT. */
+  /** Has the lock holder insert a row and send COMMIT. */
   const commitNext = async (): Promise<Client> => {
     const client = await next();
     await client.exec('INSERT INTO t VALUES (1)');

@@ -211,7 +211,8 @@ for (const moving of ['none', 'long'] as const) {
     for (const [change, expected] of changes) {
       await a.exec('BEGIN CONCURRENT');
       await a.query(longSum);
-      // Without threads, other sessions disturb the random numbers of a read that pauses.
+      // Use random() only if there are SQL threads. Without them, this query pauses on the main
+      // thread, where other sessions would draw from the same random sequence in the meantime.
       const value = moving === 'none' ? 0 : 'random()';
       await a.query(`SELECT a.id, ${value} FROM accounts a, (VALUES (1), (2), (3), (4), (5))`);
       await a.exec('UPDATE other SET n = n + 1');

@@ -1,7 +1,10 @@
 import type { Engine } from '../../src/sql/engine.ts';
 import type { Harness } from './harness.ts';
 
-/** From now on the clock advances by `byMs` each time the server reads it. So statements seem to run for long. */
+/**
+ * Makes the clock advance by `byMs` each time the server reads it, so that statements appear to run
+ * for a long time.
+ */
 export function hurry(harness: Harness, byMs: number): void {
   const { clock } = harness;
   const now = clock.now.bind(clock);
@@ -12,7 +15,10 @@ export function hurry(harness: Harness, byMs: number): void {
   };
 }
 
-/** An engine that breaks at the first step for which `broken` returns true, like WebAssembly after a trap. */
+/**
+ * Wraps an engine so that it breaks, like WebAssembly after a trap, at the first step for which
+ * `broken` returns true.
+ */
 export function breakable(engine: Engine, broken: () => boolean): Engine {
   let isBroken = false;
   return {

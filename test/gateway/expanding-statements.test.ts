@@ -21,7 +21,7 @@ async function open(options) {
       return run(...args);
     };
   }
-  /** The answer, and whether an SQL thread was asked for it. */
+  /** Returns the response, and whether the query moved to an SQL thread. */
   const query = async (sql) => {
     moved = 0;
     return [await a.query(sql), moved > 0];

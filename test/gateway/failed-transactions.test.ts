@@ -22,7 +22,10 @@ async function open(options = {}) {
   return { a, b, harness };
 }
 
-/** Each way in which the server aborts a transaction that has run `debit`, with the error that later statements get. */
+/**
+ * The ways in which the server can abort a transaction that has run `debit`, each with the error
+ * that later statements receive.
+ */
 const aborts = {
   'it is idle for too long': {
     error: /^failure 516 transaction rolled back because it was idle/,
@@ -70,7 +73,8 @@ const aborts = {
   'its replay differs': {
     error: /^failure 516 rolled back on the way to an SQL thread/,
     async run({ a }) {
-      // After the largest rowid, SQLite chooses one at random.
+      // Make the transaction nondeterministic, so that replaying it on an SQL thread gives a
+      // different result: once the largest rowid is taken, SQLite picks rowids at random.
       await a.exec('INSERT INTO other (rowid) VALUES (9223372036854775807)');
       await a.exec('INSERT INTO other VALUES (1)');
       await a.query(long);

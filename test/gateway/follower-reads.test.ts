@@ -5,7 +5,7 @@ import { type Client, Harness } from './harness.ts';
 
 const sql = 'SELECT max(a) FROM t';
 
-/** A leader whose table has the value 1, and a server that follows it and has this value. */
+/** Creates a leader and a follower whose table contains the value 1. */
 async function setUp() {
   const leader = new Harness({ moving: 'none' });
   const follower = new Harness({ moving: 'none', following: true });
@@ -18,7 +18,7 @@ async function setUp() {
   };
   const writer = await leader.open();
   const write = (value: number) => writer.exec('INSERT INTO t VALUES (?)', value);
-  /** Sends entries of the leader to the follower. */
+  /** Replicates the leader's new entries to the follower. */
   const replicate = () => {
     for (const command of leader.consensus.proposed.slice(sent)) {
       follower.consensus.commitForeign(command);
@@ -64,7 +64,8 @@ t.test('reads that wait share one question', async (t) => {
   );
   for (const reader of readers) reader.send(request.querySql(sql));
   for (const reader of readers) t.equal(await reader.rows(), '1');
-  // The first read asks. The others came after that question had left, and share the next one.
+  // Ten reads need only two requests to the leader. The first read sends one, and the other nine
+  // share the second, because they arrived after the first was sent.
   t.equal(questions(), 2);
 });
 
@@ -74,7 +75,9 @@ t.test('a follower shows nothing that the leader does not show yet', async (t) =
   await write(2);
   replicate();
   const { askLeader } = follower;
-  // Questions take time, or they would follow each other without an end.
+  // Make the leader report an old entry as its latest, which makes the follower ask again. Delay
+  // each response by 10 ms, or those retries would loop forever without the virtual clock
+  // advancing.
   follower.askLeader = () =>
     new Promise((resolve) => void follower.clock.after(10, () => resolve(old)));
   reader.send(request.querySql(sql));

@@ -9,7 +9,7 @@ import { Client, Harness } from './harness.ts';
 
 const files = ['01-handshake', '02-session', '03-types', '04-batches', '05-errors', '07-busy-tx'];
 
-/** These requests are left out: Raft answers them, and Raft is a fake here. */
+/** Skip the requests that Raft handles, because Raft is faked here. */
 const membership = /^(add|assign|promote|remove|transfer)\b/;
 
 for (const file of files) {

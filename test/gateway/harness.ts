@@ -27,17 +27,23 @@ import { handshake, type Parameter, request } from '../support/wire.ts';
 
 const makeEngine = loadEngine('sqlite-wasm');
 const makeOtherEngine = loadEngine('wa-sqlite');
-/** SQLite asks after every step whether the statement has to stop. */
+/** An engine that checks after every step whether the statement must stop. */
 const makeImpatientEngine = loadEngine('sqlite-wasm', { stepsPerCheck: 1 });
 
 // biome-ignore lint/style/noProcessEnv: chooses how the tests run, as SIM_SEEDS does
 const movingByDefault = process.env.SQL_MOVES === 'all' ? 'all' : 'none';
 
-/** Statements move after this number of steps in the middle, and not before they have begun their transaction. */
+/**
+ * With `moving: 'some'`, a statement moves from the main thread to an SQL thread after `usualSteps`
+ * steps on average. It never moves before `leastSteps` steps, so that it has begun its transaction.
+ */
 const usualSteps = 100;
 const leastSteps = 3;
 
-/** The same in each run: a test can be repeated. */
+/**
+ * Makes statements move to an SQL thread at random points. The seed is fixed, so tests are
+ * reproducible.
+ */
 function moveAtRandom(limits: SessionLimits): void {
   const random = seededRandom(1);
   const next = () => (random.int(1, usualSteps) === 1 ? leastSteps : Number.POSITIVE_INFINITY);
@@ -51,28 +57,36 @@ export interface HarnessOptions {
   /** Wraps the engine, so that a test can count its calls or make them fail. */
   readonly wrapEngine?: (engine: Engine) => Engine;
   readonly failureDomain?: bigint;
-  /** See SharedDependencies. */
+  /**
+   * Returns the identity of a user on whose behalf another server is acting. This option and the
+   * next two are passed on to the gateway (see `SharedDependencies`).
+   */
   readonly identify?: (user: string) => Identity;
   readonly identifyGrant?: (grant: Grant) => Identity;
   readonly onSessionBug?: GatewayDependencies['onSessionBug'];
-  /** The server starts as a follower. By default it leads. */
+  /** Starts the server as a follower instead of a leader. */
   readonly following?: boolean;
   /**
-   * `all`: every statement that can move to an SQL thread does, after its first step. `some`: each after a random number of steps, so that
-   * most end before. `long`: those of more than 30 000 steps.
-   * `none`: there are no SQL threads. By default a variable of the environment decides, so that all tests can run both ways.
+   * Which statements move to an SQL thread:
+   * - `all`: every statement that can, after its first step.
+   * - `some`: each after a random number of steps, so most finish first.
+   * - `long`: those that take more than 30 000 steps.
+   * - `none`: there are no SQL threads.
+   *
+   * The default comes from an environment variable, so that all tests can run both ways.
    */
   readonly moving?: 'all' | 'some' | 'long' | 'none';
-  /** Each message to and from an SQL thread takes so long. */
+  /** The latency of each message to or from an SQL thread. */
   readonly threadDelayMs?: number;
-  /** SQL threads use the other build of SQLite. */
+  /** If true, SQL threads run wa-sqlite instead of sqlite-wasm, the default build of SQLite. */
   readonly otherEngine?: boolean;
   /** The parts of the trace that `traced` collects. */
   readonly trace?: readonly TracePart[];
 }
 
 /**
- * A server without sockets, disk and other servers. SQLite and the sessions are real, Raft is a fake that the test controls.
+ * A server without sockets, a disk or peers. SQLite and the sessions are real, and Raft is a fake
+ * that the test controls.
  */
 export class Harness {
   readonly clock = new VirtualClock();
@@ -84,14 +98,17 @@ export class Harness {
   readonly stopped: string[] = [];
   readonly engineFailures: unknown[] = [];
   readonly slowStatements: SlowStatement[] = [];
-  /** Each time the memory for clients was used up: the memory of the client that had to free it. */
+  /**
+   * One entry for each time that the memory shared by all clients ran out. The entry is the number
+   * of bytes held by the client that was forced to free its memory.
+   */
   readonly memoryFull: number[] = [];
-  /** The lines of the trace, like `requests connection 1 request 1: …`. */
+  /** The trace lines, such as `requests connection 1 request 1: …`. */
   readonly traced: string[] = [];
-  /** The leader that the voters name when this server asks them. */
+  /** The leader that the voters report when this server asks them. */
   leaderOfVoters: Leader | undefined;
   memberLogs: readonly MemberLog[] = [];
-  /** What the leader answers when this server follows and asks it. */
+  /** The leader's response when this server, as a follower, asks for its latest entry. */
   askLeader: ClusterView['newestEntry'] = async () => this.machine.newestEntry;
 
   constructor(options: HarnessOptions = {}) {
@@ -115,7 +132,9 @@ export class Harness {
     const moving = options.moving ?? movingByDefault;
     const isImpatient = moving === 'all' || moving === 'some';
     const newEngine = isImpatient ? makeImpatientEngine : makeEngine;
-    // The clock stands still while a statement runs: only the checks count.
+    // Set the main thread's time budget to 0, because the virtual clock does not advance while a
+    // statement runs. Only the number of calls to SQLite's progress handler (`minBudgetChecks`)
+    // then decides when a statement moves to an SQL thread.
     const budget = moving === 'none' ? {} : { budgetMs: 0 };
     const checks = moving === 'all' ? { minBudgetChecks: 1, maxTextBytesHere: 100 } : {};
     const limits = { ...defaultSessionLimits, ...budget, ...checks, ...options.limits };
@@ -168,14 +187,14 @@ export class Harness {
     return Object.fromEntries(parts.map((part) => [part, lineOf(part)]));
   }
 
-  /** A client that has sent the handshake. */
+  /** Returns a client that has sent the handshake. */
   connect(identity?: Identity): Client {
     const client = new Client(this, identity);
     client.send(handshake);
     return client;
   }
 
-  /** A client with a database open. */
+  /** Returns a client with an open database. */
   async open(name = 'test.db', flags = 0n): Promise<Client> {
     const client = this.connect();
     client.send(request.open(name, flags));
@@ -183,7 +202,7 @@ export class Harness {
     return client;
   }
 
-  /** Resolves when the server has nothing more to do at the present time. The clock does not advance. */
+  /** Resolves once the server is idle, without advancing the clock. */
   async settle(): Promise<void> {
     for (let quiet = 0; quiet < 3; ) {
       quiet++;
@@ -192,7 +211,7 @@ export class Harness {
     }
   }
 
-  /** Advances the clock. Resolves when the server has done everything that is due in this time. */
+  /** Advances the clock, and resolves once the server has done everything that fell due. */
   async advance(ms: number): Promise<void> {
     const until = this.clock.now() + ms;
     await this.settle();
@@ -210,16 +229,19 @@ function delayed(clock: Clock, ms: number): Clock {
   };
 }
 
-/** A client of the harness. It sends requests to its session and collects the answers. */
+/** A test client that sends requests to its session and collects the responses. */
 export class Client implements Output {
   readonly client = 'a test';
   readonly harness: Harness;
   readonly session: RequestLoop;
-  /** Complete answers that no `next` has returned yet. */
+  /** Complete responses that `next` has not returned yet. */
   readonly messages: Buffer[] = [];
-  /** How many times the session has written to the connection. */
+  /** The number of writes that the session has made to the connection. */
   writes = 0;
-  /** The client does not read: all written bytes stay in the server until `drain`. */
+  /**
+   * If true, the client does not read, so all output stays buffered in the server until `drain` is
+   * called.
+   */
   stalled = false;
   closed = false;
   reading = true;
@@ -245,7 +267,10 @@ export class Client implements Output {
     }
   }
 
-  /** The bytes that the client sends while a statement blocks the event loop. Undefined: the client has gone. */
+  /**
+   * The bytes that `readNow` will return, simulating input that arrives while a statement is
+   * blocking the event loop. Undefined means that the client has disconnected.
+   */
   arriving: Buffer | undefined = Buffer.alloc(0);
 
   readNow(): Buffer | undefined {
@@ -270,7 +295,7 @@ export class Client implements Output {
     this.peer = { id, address, rest };
   }
 
-  /** The client reads everything that was written. */
+  /** Simulates the client reading all buffered output. */
   drain(): void {
     this.stalled = false;
     this.bufferedBytes = 0;
@@ -281,14 +306,14 @@ export class Client implements Output {
     this.session.receive(Buffer.concat(messages));
   }
 
-  /** The next answer. Undefined when there is none and the server has nothing more to do. */
+  /** Returns the next response, or undefined if there is none and the server is idle. */
   async next(): Promise<Response | undefined> {
     if (this.messages.length === 0) await this.harness.settle();
     const bytes = this.messages.shift();
     return bytes === undefined ? undefined : decoded(bytes);
   }
 
-  /** The next answer. Throws when it has another kind. */
+  /** Returns the next response, or throws if it is of a different kind. */
   async expect<K extends Response['kind']>(kind: K): Promise<Extract<Response, { kind: K }>> {
     const response = await this.next();
     if (response?.kind !== kind) throw new Error(`expected ${kind}, got ${show(response)}`);
@@ -305,7 +330,7 @@ export class Client implements Output {
     return this.rows();
   }
 
-  /** All rows of one answer as text, or its failure. */
+  /** Returns all rows of one response as a string, or its failure. */
   async rows(): Promise<string> {
     const rows: string[] = [];
     for (;;) {
@@ -317,13 +342,13 @@ export class Client implements Output {
   }
 }
 
-/** Decodes a complete message of the server. */
+/** Decodes a complete message from the server. */
 export function decoded(bytes: Buffer): Response | undefined {
   const [type = 0, schema = 0] = bytes.subarray(4, 6);
   return decodeResponse({ type, schema, body: bytes.subarray(8) });
 }
 
-/** An answer as text, like "result 1 2" or "failure 5 database is locked". */
+/** Formats a response, for example as "result 1 2" or "failure 5 database is locked". */
 export function show(response: Response | undefined): string {
   if (response === undefined) return 'nothing';
   switch (response.kind) {

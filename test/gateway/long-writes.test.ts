@@ -2,7 +2,9 @@ import t, { type Test } from 'tap';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-/** Takes so many steps that the statement moves to an SQL thread. The value is 0. */
+/**
+ * An expression that evaluates to 0, but takes enough steps to move the statement to an SQL thread.
+ */
 const slowZero =
   '(WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 20000) SELECT min(i) - 1 FROM n)';
 
@@ -21,11 +23,15 @@ async function open(threadDelayMs = 100): Promise<World> {
   return { harness, long, short: await harness.open() };
 }
 
-/** `short` writes while `long` runs on its thread. Returns both values at the end. */
+/**
+ * Has the `short` client write while the `long` client's statement runs on an SQL thread. Returns
+ * the two final values.
+ */
 async function runBeside(t: Test, world: World, sql: readonly [string, string]): Promise<string> {
   const { harness, long, short } = world;
   long.send(request.execSql(sql[0], []));
-  // The thread is ready after 100 ms, gets the statement after 200 ms, and its answer arrives after 300 ms.
+  // Stop at 250 ms, while the long statement is on the SQL thread: the thread is ready at 100 ms,
+  // receives the statement at 200 ms, and its response arrives at 300 ms.
   await harness.advance(250);
   t.match(await short.exec(sql[1]), /^result/);
   t.equal(long.messages.length, 0, 'the long write has not ended');
@@ -35,7 +41,7 @@ async function runBeside(t: Test, world: World, sql: readonly [string, string]):
   return ask(world, values);
 }
 
-/** A query may need a thread, and time. */
+/** Runs a query and advances the clock, in case the query needs a thread. */
 async function ask({ harness, short }: Pick<World, 'harness' | 'short'>, sql: string) {
   short.send(request.querySql(sql, []));
   await harness.advance(10_000);
@@ -52,7 +58,8 @@ t.test('a long write runs again when others have changed what it has read', asyn
   const world = await open();
   const update = `UPDATE total SET v = (SELECT count(*) FROM small) + ${slowZero}`;
   const insert = 'INSERT INTO small SELECT v FROM total';
-  // One after the other they leave 1 and 5, or 0 and 0. If neither saw the other, there would be 0 and 5.
+  // The result must match a serial order: `1|5` if the INSERT comes first, or `0|0` if the UPDATE
+  // does. If neither write saw the other, it would be `0|5`.
   t.equal(await runBeside(t, world, [update, insert]), '1|5');
 });
 
@@ -75,7 +82,8 @@ t.test('two long writes run one after the other', async (t) => {
 t.test('a write that takes long gets the lock, and others wait', async (t) => {
   const { harness, long, short } = await open(700);
   long.send(request.execSql(`UPDATE total SET v = v + 1 + ${slowZero}`, []));
-  // The thread is ready after 0.7 s, gets the statement after 1.4 s, and its answer arrives after 2.1 s.
+  // Stop at 1.8 s, while the long statement is on the SQL thread: the thread is ready at 0.7 s,
+  // receives the statement at 1.4 s, and its response arrives at 2.1 s.
   await harness.advance(1800);
   short.send(request.execSql('INSERT INTO small SELECT v FROM total', []));
   await harness.settle();

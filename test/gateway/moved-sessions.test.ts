@@ -2,7 +2,7 @@ import t, { type Test } from 'tap';
 import { request } from '../support/wire.ts';
 import { Harness, show } from './harness.ts';
 
-/** The main thread has no time for this query. */
+/** A query that exceeds the main thread's time budget, and therefore moves to an SQL thread. */
 const long =
   'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT 100000) SELECT count(*) FROM n';
 
@@ -68,7 +68,7 @@ function tests(t: Test, otherEngine: boolean): void {
   });
 
   t.test('a transaction that moves repeats time and random numbers', async (t) => {
-    // Only the long statements move: the first ones run on the main thread.
+    // Only long statements move to an SQL thread, so the first ones run on the main thread.
     const harness = new Harness({ moving: 'long', otherEngine });
     const client = await harness.open();
     await client.exec(
@@ -156,7 +156,9 @@ function tests(t: Test, otherEngine: boolean): void {
     await client.exec('BEGIN');
     t.equal(await client.query('SELECT count(*) FROM t'), '0');
     await other.exec('INSERT INTO t VALUES (1)');
-    // The main thread never writes a value of this length.
+    // The other client's INSERT has made this transaction's snapshot stale. A statement with a 600
+    // kB parameter always runs on an SQL thread, so the transaction moves there, and its write must
+    // still fail with SQLITE_BUSY_SNAPSHOT (517).
     const answer = await client.exec('INSERT INTO t VALUES (length(?))', Buffer.alloc(600_000));
     t.equal(answer, 'failure 517 database is locked');
     t.match(await client.exec('COMMIT'), /^result/);

@@ -1,6 +1,6 @@
 /**
- * Runs some of the other tests again, with so little time on the main thread that each statement moves to an SQL thread if it can. They
- * have to pass as before.
+ * Reruns some of the other suites with a main-thread budget so small that every statement moves to
+ * an SQL thread if it can. They must still pass.
  */
 
 // biome-ignore lint/style/noProcessEnv: the harness reads it when it is loaded

@@ -10,7 +10,10 @@ async function open(): Promise<Client> {
   return client;
 }
 
-/** One request of each kind that runs `sql` with `values`. EXEC and QUERY run the prepared statement 0. */
+/**
+ * Builds one request of each type that runs `sql` with `values`. EXEC and QUERY run prepared
+ * statement 0.
+ */
 function requestsWith(sql: string, values: readonly Parameter[]) {
   return {
     EXEC: request.exec(0, values),
@@ -73,7 +76,7 @@ t.test('SQL, names and text parameters with a NUL character are refused', async 
   t.equal(await client.exec('DELETE FROM t\0 WHERE a = 1'), nul);
   for (const message of [
     request.prepare('SELECT 1\0, 2'),
-    // Here the NUL character is the last byte of a word of the protocol.
+    // Here the NUL character is the last byte of a protocol word.
     request.prepare('SELECT 12345678\0, 2'),
     request.dump('test.db\0x'),
   ]) {

@@ -3,7 +3,7 @@ import { request } from '../support/wire.ts';
 import { breakable } from './disturbances.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-/** A query for `count` rows of about `bytes` bytes. */
+/** Builds a query for `count` rows of about `bytes` bytes each. */
 const rowsOf = (count: number, bytes: number) =>
   `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${count}) SELECT i, zeroblob(${bytes}) FROM n`;
 
@@ -49,7 +49,8 @@ t.test(
       `INSERT INTO t VALUES ${values} RETURNING b, d`,
       'SELECT b, d FROM t LIMIT 4',
     ]) {
-      // The clients take turns, because their reads share a read connection and its compiled statement.
+      // Alternate between the clients, because their reads share a read connection and its compiled
+      // statement.
       for (const client of [plain, declared, plain, declared]) {
         const wanted = client === plain ? storageClasses : declaredTypes;
         t.equal(await typesOf(client, request.querySql(sql)), wanted, sql);
@@ -58,7 +59,7 @@ t.test(
   },
 );
 
-/** The types of the values in the first message of an answer. */
+/** Returns the value types in the first message of a response. */
 async function typesOf(client: Client, query: Buffer): Promise<string> {
   client.send(query);
   const { batch } = await client.expect('rows');
@@ -285,7 +286,8 @@ t.test(
       await client.query(endless),
       'failure 9 interrupted: the statement ran for longer than --statement-timeout: see "dqlited settings"',
     );
-    // The time limit does not apply to compiling. Here it takes long, because SQLite first reads a large new schema.
+    // The time limit does not apply to compilation, which is slow here because SQLite must first
+    // read a large new schema.
     const other = await harness.open();
     const tables = Array.from({ length: 500 }, (_, i) => `CREATE TABLE t${i}(a, b, c);`);
     t.match(await other.exec(`BEGIN;${tables.join('')}COMMIT`), /^result/);
@@ -395,7 +397,7 @@ t.test(
   },
 );
 
-/** The number of committed pages of all databases. -1 when a read still pins a version. */
+/** Returns the number of committed pages in all databases, or -1 if a read still pins a version. */
 function committedPages(harness: Harness): number {
   let pages = 0;
   for (const { database } of harness.machine.replicas.values()) {

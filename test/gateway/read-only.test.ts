@@ -29,7 +29,7 @@ async function shop(moving: 'all' | 'none') {
   return { harness, owner, client: await reader(harness) };
 }
 
-/** Nothing is proposed, and the write lock is free. */
+/** Returns whether nothing was proposed and the write lock is free. */
 function isUntouched({ consensus, machine }: Harness, proposedBefore: number): boolean {
   const writer = machine.replicas.get(name)?.database.writer;
   return consensus.proposed.length === proposedBefore && writer === undefined;
@@ -66,7 +66,7 @@ t.test('statements that write are refused, on every thread and in every request'
     for (const inTransaction of [false, true]) {
       if (inTransaction) {
         await client.exec('BEGIN');
-        // With `all` this moves the transaction to an SQL thread.
+        // With `moving: 'all'`, this query moves the transaction to an SQL thread.
         t.equal(await client.query('SELECT count(*) FROM t, t, t'), '8');
       }
       for (const sql of writes) {
@@ -112,7 +112,8 @@ t.test('random statements of a reader change nothing', async (t) => {
   const random = seededRandom(seed);
   for (const moving of ['none', 'all'] as const) {
     const { client, harness, owner } = await shop(moving);
-    // The owner runs the same statements in a database of its own: many of them must change it.
+    // As a control, run the same statements with full permissions on a separate database, and check
+    // that many of them do change it.
     const twin = await harness.open('twin');
     for (const table of ['a', 'b', 'c']) {
       await owner.exec(`CREATE TABLE ${table}(x, y)`);

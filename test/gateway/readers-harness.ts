@@ -1,20 +1,29 @@
 import type { Connection, ConnectionUse, Engine } from '../../src/sql/engine.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
 
-/** A harness, and what its SQL connections have done. A "reader" is a read connection, which all sessions share. */
+/**
+ * A harness and a record of its SQL connections' activity. A "reader" is a read connection, which
+ * all sessions share.
+ */
 export interface Observed {
   readonly harness: Harness;
-  /** Each run of a statement, like "reader 2: SELECT 1" or "session 1: SELECT 1". Connections are numbered as they open. */
+  /**
+   * Each statement execution, such as "reader 2: SELECT 1" or "session 1: SELECT 1". Connections
+   * are numbered in the order in which they open.
+   */
   readonly ran: string[];
   /** The SQL texts that were compiled on read connections. */
   readonly compiled: string[];
   /** The open read connections. */
   readonly open: Set<Connection>;
-  /** How many times SQLite was called. */
+  /** The number of calls into SQLite. */
   calls: number;
 }
 
-/** Makes a harness whose SQL connections are observed. @param wrap wraps SQLite before it is observed */
+/**
+ * Creates a harness whose SQL connections are observed.
+ * @param wrap wraps the engine before it is observed
+ */
 export function observed(
   options: HarnessOptions = {},
   wrap: (engine: Engine) => Engine = (engine) => engine,

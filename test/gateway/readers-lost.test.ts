@@ -18,7 +18,7 @@ async function filled(seen: Observed): Promise<[Client, Client]> {
   return clients;
 }
 
-/** Two clients. The first has a long query under way on a read connection. */
+/** Returns two clients, the first of which has a long query in progress on a read connection. */
 async function reading(seen: Observed): Promise<[Client, Client]> {
   const [one, two] = await filled(seen);
   one.stalled = true;
@@ -78,7 +78,8 @@ t.test('on a read connection each statement has its own timeout', async (t) => {
     }
   }
   t.notMatch(seen.ran.join(), /session/);
-  // The deadline of an earlier read does not apply to compiling, which may take long.
+  // Create a large schema, so that the next read is slow to compile. A deadline left over from an
+  // earlier read must not interrupt that compilation.
   const tables = Array.from({ length: 500 }, (_, i) => `CREATE TABLE t${i}(a, b, c);`);
   t.match(await two.exec(`BEGIN;${tables.join('')}COMMIT`), /^result/);
   t.equal(await one.query(count), '5000');

@@ -4,7 +4,8 @@ import type { Client } from './harness.ts';
 import { type Observed, observed } from './readers-harness.ts';
 
 /**
- * Two clients of a database with the table t. These tests check which reads must run on the session's own SQL connection.
+ * Returns two clients of a database with a table t. These tests check which reads must run on the
+ * session's own SQL connection.
  */
 async function opened(): Promise<{ seen: Observed; one: Client; two: Client }> {
   const seen = observed();
@@ -139,7 +140,7 @@ t.test(
   },
 );
 
-/** Reads of tables that show the state of the SQL connection. */
+/** Queries of tables that expose the SQL connection's state. */
 const ownTables = [
   'SELECT * FROM pragma_data_version',
   'SELECT count(*) FROM pragma_data_version',

@@ -3,7 +3,7 @@ import { request } from '../support/wire.ts';
 import type { Client } from './harness.ts';
 import { type Observed, observed } from './readers-harness.ts';
 
-/** Two clients of a database. Its table has `rows` rows of about 100 bytes. */
+/** Returns two clients of a database whose table has `rows` rows of about 100 bytes each. */
 async function filled(seen: Observed, rows = 3): Promise<[Client, Client]> {
   const clients: [Client, Client] = [await seen.harness.open(), await seen.harness.open()];
   const [one] = clients;
@@ -81,7 +81,7 @@ t.test('reads see only committed writes', async (t) => {
   seen.harness.consensus.committing = false;
   one.send(request.execSql('DELETE FROM t WHERE a = 1'));
   t.equal(await two.query(point, 1), '1');
-  // The read must not be compiled with the new schema, which is not committed.
+  // The read must not be compiled against the new, uncommitted schema.
   one.send(request.execSql('DROP TABLE t'));
   t.equal(await two.query(point, 1), '1');
   seen.harness.consensus.commit();

@@ -4,7 +4,7 @@ import { Harness, show } from './harness.ts';
 
 const numbers = (count) =>
   `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${count})`;
-/** The main thread has no time for this query. */
+/** A query that exceeds the main thread's time budget, and therefore moves to an SQL thread. */
 const long = `${numbers(100_000)} SELECT count(*) FROM n`;
 const notRepeated = /failure 516 rolled back on the way to an SQL thread, run it again/;
 
@@ -76,7 +76,10 @@ t.test('what a transaction on a thread attaches and makes stays with its session
   t.equal(await client.query('SELECT v FROM o'), '6');
 });
 
-/** After the largest rowid SQLite chooses one by chance, from a generator that no statement can repeat. */
+/**
+ * Once the largest rowid is taken, SQLite picks rowids at random. Replaying the transaction on an
+ * SQL thread then cannot reproduce them.
+ */
 const largestRowid = 'INSERT INTO t(rowid) VALUES (9223372036854775807)';
 
 t.test('a transaction fails when the client has seen something else the first time', async (t) => {
@@ -106,7 +109,8 @@ t.test('a transaction fails when the client has seen something else the first ti
 
 t.test('a query fails when the rows that it has sent differ on the thread', async (t) => {
   const { client } = await open('CREATE TABLE t(v)');
-  // The thread's connection does not have this statement.
+  // Prepare a statement that exists only on the main thread's connection, so that `sqlite_stmt`
+  // returns a different count when the query is replayed on an SQL thread.
   client.send(request.prepare('DELETE FROM t'));
   await client.expect('statement');
   const sql = `${numbers(3000)} SELECT (SELECT count(*) FROM sqlite_stmt), random(), '${'x'.repeat(500)}' FROM n`;
@@ -131,7 +135,8 @@ t.test('the statement after an interrupted query gets its own answer', async (t)
   const { client, harness } = await open('CREATE TABLE t(v)');
   await client.exec('BEGIN; INSERT INTO t VALUES (1)');
   await client.query(long);
-  // The thread makes all rows and its last message while the session waits for the client.
+  // Stall the client, so that the SQL thread produces all rows and its final message while the
+  // session is still waiting for the client to read.
   client.stalled = true;
   client.send(request.querySql(`${numbers(7000)} SELECT i FROM n`, []));
   client.bufferedBytes = 2 ** 23;

@@ -9,7 +9,8 @@ t.test('copies of parameters keep their bytes, also after the transaction has en
     const copy = log.copyOf(request);
     log.add({ sql: request, types: copy, values: copy }, true);
     request.fill(0);
-    // An SQL thread may still need the statements of a transaction that has moved.
+    // Clear the buffer halfway through. Earlier copies must stay intact, because an SQL thread may
+    // still be replaying them.
     if (i === 100) log.clear();
     return copy;
   });

@@ -7,7 +7,11 @@ import { RunningTime } from '../../src/gateway/statements/running-time.ts';
 let now = 1000;
 const clock = { now: () => now as Instant, after: () => ({ cancel() {} }), nextTurn() {} };
 
-/** Runs a statement that can move. Returns after how many milliseconds it is stopped. @param stepsMs the times between its checks */
+/**
+ * Simulates a statement that can move to an SQL thread, and returns the number of milliseconds
+ * after which it is stopped.
+ * @param stepsMs the intervals between its calls to the progress handler
+ */
 function stoppedAfter(
   stepsMs: Iterable<number>,
   budget = new MainThreadBudget(defaultSessionLimits.budgetMs),
@@ -24,7 +28,8 @@ function stoppedAfter(
 
 t.test('a statement leaves the main thread soon, also when each of its steps takes long', (t) => {
   t.equal(stoppedAfter(Array(1000).fill(0.125)), 3);
-  // A DELETE from a table with an index is such a statement.
+  // If the progress handler is called only every 2 ms, as in a DELETE from an indexed table, the
+  // statement is stopped at the third call, after 6 ms.
   t.equal(stoppedAfter(Array(1000).fill(2)), 6);
   t.end();
 });

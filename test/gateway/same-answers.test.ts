@@ -23,7 +23,7 @@ t.test('random sessions have the same answers with SQL threads and without', asy
   }
 });
 
-/** Each answer with all its bytes. */
+/** Returns the raw bytes of each response. */
 async function answersTo(
   steps: readonly Step[],
   moving: NonNullable<HarnessOptions['moving']>,
@@ -42,8 +42,9 @@ async function answersTo(
 }
 
 /**
- * Of two errors a thread may find the other one first: it compares the version of a transaction with that of the database before it
- * compiles a statement that may write.
+ * Compares two responses, treating any two failures as equal. If two errors apply, an SQL thread
+ * may hit a different one first, because it checks for a stale snapshot before it compiles a
+ * statement that may write.
  */
 function isSame(here: string, moved: string): boolean {
   const failure = '\0';

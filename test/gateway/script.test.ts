@@ -9,7 +9,10 @@ async function open(options?: HarnessOptions): Promise<{ harness: Harness; clien
   return { harness, client };
 }
 
-/** The answer, with the text that has run instead of its length. */
+/**
+ * Receives the response to the script `sql`. Returns the part of the script that the server
+ * executed, the result code and the message.
+ */
 async function ran(client: Client, sql: string): Promise<readonly [string, number, string]> {
   const { code, message, taken } = await client.expect('scriptRan');
   return [Buffer.from(sql).toString('utf8', 0, taken), code, message];

@@ -283,7 +283,8 @@ t.test('without a lease reads wait for a proof of leadership, and share it', asy
   b.send(request.querySql('SELECT 2'));
   c.send(request.querySql('SELECT 3'));
   await harness.settle();
-  // The first read asks Raft at once. A proof must begin after the read, so the other reads share the next proof.
+  // The first read asks Raft to confirm leadership immediately. A confirmation is only valid for
+  // reads that started before it, so the other reads share the next one.
   t.equal(harness.consensus.confirmations.length, 1);
   harness.consensus.confirm();
   await harness.settle();

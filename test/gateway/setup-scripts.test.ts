@@ -1,7 +1,10 @@
 import t from 'tap';
 import { observed } from './readers-harness.ts';
 
-/** Statements that frameworks and drivers send when they connect, and statements from set-up scripts of users. */
+/**
+ * Statements that frameworks and drivers send on connecting, and statements from users' setup
+ * scripts.
+ */
 const scripts = {
   Django: ['PRAGMA foreign_keys = ON', 'PRAGMA journal_mode=WAL', 'PRAGMA synchronous=NORMAL'],
   Rails: [

@@ -72,7 +72,8 @@ function tests(t: Test, otherEngine: boolean): void {
     t.equal(await client.query("SELECT count(*) FROM t WHERE v LIKE 'a%'"), '8');
     const late = "INSERT INTO t(v) VALUES ('late')";
     t.equal(await client.exec(late), 'failure 517 database is locked');
-    // SQLite first looks for the write lock, and then finds that a transaction is open.
+    // This fails with a stale snapshot (517) rather than a nested-transaction error, because SQLite
+    // tries to take the write lock before it notices the open transaction.
     t.equal(await client.exec('BEGIN IMMEDIATE'), 'failure 517 database is locked');
     t.match(await client.exec('BEGIN'), /cannot start a transaction within a transaction/);
     t.match(await client.exec('COMMIT'), /^result/);
@@ -94,7 +95,7 @@ function tests(t: Test, otherEngine: boolean): void {
 
   t.test('a read that moves after its first rows goes on with the next one', async (t) => {
     const client = await new Harness({ moving: 'long', otherEngine }).open();
-    // The first rows fill several messages, and leave. Then the search for the last one takes long.
+    // The first rows fill several messages and are sent. The search for the last row is then slow.
     const rows = await client.query(
       `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 9000)
        SELECT i, '${'x'.repeat(2000)}' FROM n WHERE i <= 100 OR i = 9000`,
@@ -107,7 +108,7 @@ function tests(t: Test, otherEngine: boolean): void {
   });
 
   t.test('INTERRUPT gets its answer while the statement before it has no thread yet', async (t) => {
-    // In a new harness no thread has started.
+    // Use a new harness, in which no thread has started yet.
     const reader = await new Harness({ moving: 'all', otherEngine }).open();
     reader.send(request.querySql('SELECT 1'), request.interrupt());
     t.equal(show(await reader.next()), 'empty');

@@ -4,7 +4,7 @@ import type { Connection, Engine } from '../../src/sql/engine.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, show } from './harness.ts';
 
-/** Wraps an engine. Adds each SQL text that it compiles to `compiled`. */
+/** Wraps an engine so that it appends each SQL text that it compiles to `compiled`. */
 function counting(compiled: string[]): (engine: Engine) => Engine {
   const watch = (connection: Connection): Connection => {
     const prepare = connection.prepare.bind(connection);

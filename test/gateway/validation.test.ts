@@ -13,12 +13,12 @@ async function open(options) {
   const [a, b] = [await harness.open(), await harness.open()];
   await b.exec(`CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 0);
     CREATE TABLE u (v); INSERT INTO u VALUES (3000000000)`);
-  // The session has cached the schema, as one that has been in use.
+  // Warm up the session, so that it has the schema cached.
   await a.exec('UPDATE t SET v = 0');
   return { a, b, harness };
 }
 
-/** A question, and a change that gives it another answer. */
+/** Each pair is a query and a change that alters its result. */
 const skews = [
   ['PRAGMA index_list(n)', 'CREATE TABLE n (a UNIQUE)'],
   ['PRAGMA index_info(i)', 'CREATE INDEX i ON u (v)'],
@@ -71,7 +71,10 @@ t.test('an error that cannot be replayed makes any change of its pages a conflic
   t.equal(await a.exec('COMMIT'), locked);
 });
 
-/** What a session did earlier, and the statements of a transaction that writes nothing to the database. */
+/**
+ * Each entry starts with the SQL that sets up a session. The remaining strings are the statements
+ * of a transaction that writes nothing to the main database.
+ */
 const readers = {
   'a long text': ['', `SELECT v FROM u WHERE v IN (${[...Array(9000).keys()]}, 3000000000)`],
   'the plan of a write': ['', 'EXPLAIN QUERY PLAN DELETE FROM u WHERE v = 5'],

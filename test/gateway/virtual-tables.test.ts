@@ -8,7 +8,7 @@ const schema = `CREATE TABLE t (v); INSERT INTO t VALUES (1); CREATE TABLE copy 
   CREATE VIRTUAL TABLE r32 USING rtree_i32(id, a, b); INSERT INTO r32 VALUES (8, 0, 1);
   CREATE TABLE e (v); INSERT INTO e VALUES (vector('[2]')); CREATE INDEX near ON e (libsql_vector_idx(v))`;
 
-/** A query for each module, with one column, and its answer. */
+/** A single-column query for each module, and its expected result. */
 const queries = {
   fts5: ["SELECT a FROM f('hello')", 'hello world'],
   fts5vocab: ['SELECT term FROM v', 'hello world'],

@@ -1,4 +1,7 @@
-/** With `writable_schema`, SQLite ignores errors while it loads the schema, our interrupts included. */
+/**
+ * With `writable_schema`, SQLite ignores errors while it loads the schema. That includes the
+ * interrupts with which the server stops a statement.
+ */
 import t from 'tap';
 import { Harness } from './harness.ts';
 

@@ -1,10 +1,13 @@
 import { describeResponse } from '../compat/describe.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
-/** How long to wait for an answer. */
+/** How long to wait for a response. */
 const ANSWER_MS = 60_000;
 
-/** Sends `first`, then `messages`, and waits for the answer to each message. @returns the last answer as text */
+/**
+ * Sends `first` and then `messages`, waiting for the response to each message. Returns the last
+ * response as a string.
+ */
 export async function lastAnswer(
   port: number,
   first: Buffer,
@@ -25,7 +28,7 @@ export async function lastAnswer(
   }
 }
 
-/** Waits for the last response to a request: rows may need several. */
+/** Waits for the final response to a request, since rows may span several messages. */
 async function answerOf(wire: WireConnection): Promise<string> {
   for (;;) {
     const response = describeResponse(await wire.receive(ANSWER_MS));
@@ -33,7 +36,7 @@ async function answerOf(wire: WireConnection): Promise<string> {
   }
 }
 
-/** Connects, opens `database` and sends `messages`. @returns the last answer as text */
+/** Connects, opens `database` and sends `messages`. Returns the last response as a string. */
 export function lastAnswerIn(
   port: number,
   database: string,
@@ -42,7 +45,10 @@ export function lastAnswerIn(
   return lastAnswer(port, handshake, request.open(database), ...messages);
 }
 
-/** Checks that the server works: a new connection writes a row and reads it. @throws Error when it does not */
+/**
+ * Checks that the server still works, by writing and reading a row on a new connection.
+ * @throws Error if it does not
+ */
 export async function stillServes(port: number): Promise<void> {
   const insert = request.execSql('INSERT INTO alive VALUES (1)');
   const create = request.execSql('CREATE TABLE IF NOT EXISTS alive (n)');

@@ -8,13 +8,13 @@ import { request } from '../support/wire.ts';
 
 t.setTimeout(300_000);
 
-/** There are fewer threads than statements: each statement that is ended has to free its thread. */
+/** Use fewer threads than statements, so that each stopped statement has to release its thread. */
 const fewThreads = ['--sql-threads', '2'];
 
-/** How many small requests each statement has beside it. */
+/** The number of small requests that run alongside each statement. */
 const ROUNDS = 5;
 
-/** A client with a table. */
+/** Opens a client and ensures that its table has a row. */
 async function open(port: number, database: string): Promise<SqlConnection> {
   const client = await SqlConnection.open(port, database);
   await client.exec('CREATE TABLE IF NOT EXISTS t(v)');
@@ -24,7 +24,7 @@ async function open(port: number, database: string): Promise<SqlConnection> {
   return client;
 }
 
-/** What comes after the rows of a statement: `empty`, the message of an error, or `silent`. */
+/** Returns what follows a statement's rows: `empty`, an error message, or `silent`. */
 async function endOf({ wire }: SqlConnection, timeoutMs = 60_000): Promise<string> {
   let answer = await wire.receive(timeoutMs);
   while (answer.kind === 'message' && answer.bytes[4] === 7) answer = await wire.receive(timeoutMs);
@@ -49,7 +49,8 @@ t.test('beside every endless statement others are served, and INTERRUPT ends it'
     t.equal(await endOf(hostile, 0), 'silent', `${name} still runs`);
     const stoppedAt = performance.now();
     hostile.wire.send(request.interrupt());
-    // A query has one answer. A write has one of its own, because it may have been committed before.
+    // After an INTERRUPT, a query produces only the EMPTY response. A write first sends its own
+    // response, because it may already have committed and the client needs to know.
     if (writes) t.equal(await endOf(hostile), 'interrupted', name);
     t.equal(await endOf(hostile), 'empty', name);
     times.push(performance.now() - stoppedAt);
@@ -98,7 +99,8 @@ t.test(
     for (const { name, sql, writes } of endlessStatements) {
       const hostile = await SqlConnection.open(port, 'one');
       hostile.wire.send(request.querySql(sql));
-      // The server has the statement when it answers a request that came later.
+      // Make a round trip on another connection before disconnecting. Once the server has answered
+      // this later request, it must have received the endless statement.
       await writer.query('SELECT 1');
       hostile.close();
       if (writes) t.equal((await writer.exec("INSERT INTO t VALUES ('x')")).rowsAffected, 1n, name);
@@ -120,7 +122,8 @@ t.test('more long statements than processors take turns, and all end', async (t)
     `WITH n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${rows}) SELECT count(*) FROM n`;
   const endless = await SqlConnection.open(port, 'endless');
   endless.wire.send(request.querySql(counted(-1)));
-  // Threads for long statements give way to everything else that the machine does.
+  // Use a long timeout, because SQL threads run at a lower priority than everything else on the
+  // machine.
   for (const client of clients) client.timeoutMs = 180_000;
   const answers = await Promise.all(clients.map((client, i) => client.query(counted(500_000 + i))));
   t.same(

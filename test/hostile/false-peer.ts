@@ -1,12 +1,15 @@
 import { frame, handshake, text, uint64, WireConnection } from '../support/wire.ts';
 
-/** The id and the address of a server. */
+/** A server's id and address. */
 export interface Named {
   readonly id: number;
   readonly address: string;
 }
 
-/** Connects to a server as a peer with this id and address. The test then sends peer messages. */
+/**
+ * Connects to a server as a peer with the given id and address, so that the test can send peer
+ * messages.
+ */
 export async function falsePeer(port: number, { id, address }: Named): Promise<WireConnection> {
   const wire = await WireConnection.connect(port);
   wire.send(Buffer.concat([handshake, frame(11, Buffer.concat([uint64(id), text(address)]))]));
@@ -16,7 +19,10 @@ export async function falsePeer(port: number, { id, address }: Named): Promise<W
 /** Peer messages, built byte by byte. */
 export const peerMessage = {
   heartbeat: (term: number) => message(1, uint64(term), uint64(0), uint64(0), uint64(0), uint64(0)),
-  /** The beginning of a message with `count` commands of `sizeBytes` each. Their bytes must follow. */
+  /**
+   * Builds the header of a message with `count` commands of `sizeBytes` each. Their data must
+   * follow.
+   */
   entries: (term: number, count: number, sizeBytes: number) => {
     const entry = Buffer.concat([uint64(term), Buffer.from([1, 0, 0, 0]), size32(sizeBytes)]);
     const entries = Array.from({ length: count }, () => entry);
@@ -25,7 +31,7 @@ export const peerMessage = {
   },
   requestVote: (term: number, candidate: number) =>
     message(3, uint64(term), uint64(candidate), uint64(2 ** 40), uint64(term - 1), uint64(1)),
-  /** The beginning of a snapshot of `sizeBytes`. Its bytes must follow. */
+  /** Builds the header of a snapshot of `sizeBytes`. Its data must follow. */
   snapshot: (term: number, members: readonly Named[], sizeBytes: number) => {
     const configuration = configurationOf(members);
     const head = [term, 2 ** 40, term, 1, configuration.length].map(uint64);
@@ -33,7 +39,7 @@ export const peerMessage = {
   },
 } as const;
 
-/** A snapshot without any database. */
+/** A snapshot with no databases. */
 export const emptySnapshot = Buffer.concat([uint64(1), uint64(0)]);
 
 function message(type: number, ...header: readonly Buffer[]): Buffer {
@@ -41,7 +47,7 @@ function message(type: number, ...header: readonly Buffer[]): Buffer {
   return Buffer.concat([uint64(type), uint64(bytes.length), bytes]);
 }
 
-/** A configuration in which all members are voters (role 1). */
+/** Encodes a configuration in which all members are voters (role 1). */
 function configurationOf(members: readonly Named[]): Buffer {
   const parts = members.flatMap(({ id, address }) => [
     uint64(id),

@@ -16,7 +16,10 @@ const recordingNames = [
   '21-shell-1.11.5',
 ];
 
-/** Requests with the address of a server. They are never mutated: the server under test would connect to the address. */
+/**
+ * Request types that carry a server address. They are never mutated, because the server under test
+ * would connect to that address.
+ */
 const CONNECT = 11;
 const ADD = 12;
 const REMOVE = 14;
@@ -35,7 +38,9 @@ export const databaseNames = [
   'shelldb',
 ];
 
-/** Makes random frames: recorded requests, random requests, random SQL, and mutations of these. */
+/**
+ * Generates random frames: recorded requests, random requests, random SQL, and mutations of these.
+ */
 export class FrameSource {
   readonly #recorded: Buffer[];
   readonly #wellFormed: Buffer[];
@@ -50,7 +55,10 @@ export class FrameSource {
     );
   }
 
-  /** The next frame. @param malformed the server may close the connection because of the frame */
+  /**
+   * Returns the next frame.
+   * @param malformed whether the frame may cause the server to close the connection
+   */
   next(malformed: boolean): Buffer {
     const roll = this.#random.int(0, 99);
     if (!malformed) {
@@ -63,7 +71,7 @@ export class FrameSource {
     return this.#mutated(this.#sql());
   }
 
-  /** The first bytes of a connection: nearly always a correct handshake. */
+  /** Returns the first bytes of a connection, which are nearly always a valid handshake. */
   opening(): Buffer {
     const roll = this.#random.int(0, 99);
     if (roll < 92) return Buffer.concat([uint64(1), request.open(databaseNames[roll % 4] ?? '')]);
@@ -104,7 +112,7 @@ export class FrameSource {
     return choices[random.int(0, choices.length - 1)] ?? null;
   }
 
-  /** A request of a random type with fields of random kinds. */
+  /** Builds a request of a random type with fields of random types. */
   #sample(): Buffer {
     const random = this.#random;
     const parts: Buffer[] = [];
@@ -178,7 +186,7 @@ export class FrameSource {
 
 const MAXIMUM_FRAME_BYTES = 64 * 1024;
 
-/** All requests of these recordings. */
+/** Returns all requests in these recordings. */
 function recordedRequests(names: readonly string[]): Buffer[] {
   const requests: Buffer[] = [];
   for (const set of ['master-1.18.6', 'debian-1.11.1'] as const) {
@@ -193,8 +201,9 @@ function recordedRequests(names: readonly string[]): Buffer[] {
 }
 
 /**
- * Changes every word that could be read as the header of a request with a server's address: the server under test must not
- * connect to random addresses. The header is always at a multiple of 8 bytes.
+ * Rewrites every word that could be parsed as the header of a request with a server address, so
+ * that the server under test never connects to random addresses. Headers are always aligned to 8
+ * bytes.
  */
 function withoutServers(bytes: Buffer): Buffer {
   const copy = Buffer.from(bytes);

@@ -16,14 +16,17 @@ t.setTimeout(timeoutMs);
 const AT_ONCE = 8;
 const FRAMES_OF_CONNECTION = 24;
 const FRAMES_BETWEEN_CHECKS = 5000;
-/** Frequent snapshots keep the log short, so that the memory of the server must stay small. */
+/** Frequent snapshots keep the log short, so the server's memory usage should stay low. */
 const flags = [
   ...['--statement-timeout', '300', '--busy-timeout', '20'],
   ...['--snapshot-threshold', '256', '--snapshot-trailing', '256'],
 ];
 const PROGRESS_FRAMES = 100_000;
 const MAXIMUM_RESIDENT_BYTES = 1 << 30;
-/** How long the server may take to answer and to close the connection, after the client has ended it. */
+/**
+ * How long the server may take to respond and close the connection after the client has closed its
+ * side.
+ */
 const CLOSE_TIMEOUT_MS = 30_000;
 
 t.test(
@@ -61,7 +64,7 @@ t.test(
   },
 );
 
-/** Empties the databases, which would otherwise grow during the whole test. */
+/** Empties the databases, which would otherwise grow throughout the test. */
 async function deleteDatabases(port: number): Promise<void> {
   for (const name of databaseNames) {
     const connection = await SqlConnection.open(port, name);
@@ -72,7 +75,10 @@ async function deleteDatabases(port: number): Promise<void> {
   }
 }
 
-/** Begins a transaction. It tries again while the server has not noticed that the client with the write lock has left. */
+/**
+ * Begins a write transaction, retrying until the server notices that the previous lock holder has
+ * disconnected.
+ */
 async function beginWriting(connection: SqlConnection): Promise<void> {
   const deadline = performance.now() + CLOSE_TIMEOUT_MS;
   for (;;) {
@@ -86,20 +92,21 @@ async function beginWriting(connection: SqlConnection): Promise<void> {
   }
 }
 
-/** What one connection does. */
+/** The actions that one fuzzing connection performs. */
 interface Script {
   readonly bytes: Buffer;
   readonly frames: number;
-  /** Where the bytes are cut: each part is written by itself. */
+  /** The offsets at which the bytes are split into separate writes. */
   readonly cuts: readonly number[];
   readonly ending: 'end' | 'reset' | 'destroy';
 }
 
-/** Makes a random script. */
+/** Generates a random script. */
 function script(source: FrameSource, random: Random): Script {
   const count = random.int(1, FRAMES_OF_CONNECTION);
   const parts = [source.opening()];
-  // One connection in three has a third of malformed frames. In the others only the last frame is malformed.
+  // On one connection in three, a third of the frames are malformed. On the others, only the last
+  // frame is.
   const choice = random.int(0, 2);
   for (let i = 0; i < count; i++) {
     parts.push(source.next(choice === 0 ? random.int(0, 2) === 0 : i === count - 1));
@@ -112,7 +119,7 @@ function script(source: FrameSource, random: Random): Script {
   return { bytes, frames: count, cuts: cuts.sort((a, b) => a - b), ending };
 }
 
-/** Runs a script, and ignores the answers. Resolves when the server has closed the connection. */
+/** Runs a script and ignores the responses. Resolves once the server has closed the connection. */
 function play(port: number, { bytes, cuts, ending }: Script): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });

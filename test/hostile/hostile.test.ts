@@ -16,7 +16,8 @@ const endless =
 
 t.test('after each hostile input the server works, and other sessions continue', async (t) => {
   const daemon = await daemonFor(t);
-  // The temporary table exists as long as the session of this client.
+  // Keep a bystander connected, with a temporary table. That table exists only as long as the
+  // session does, so reading it after each hostile input proves that the session survived.
   const other = await SqlConnection.open(daemon.port, 'other-client');
   await other.exec('CREATE TEMP TABLE mine AS SELECT 5');
   for (const { name, send, answer } of [...hostileInputs, ...sqlInputs]) {

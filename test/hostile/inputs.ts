@@ -10,10 +10,10 @@ import {
 } from '../support/wire.ts';
 import { lastAnswer, lastAnswerIn } from './conversation.ts';
 
-/** Input that no correct client sends, and the expected answer. */
+/** Input that no correct client sends, and the expected response. */
 export interface HostileInput {
   readonly name: string;
-  /** Sends the input. Resolves with the last answer, in the format of `describeResponse`. */
+  /** Sends the input, and resolves to the last response as formatted by `describeResponse`. */
   readonly send: (port: number) => Promise<string>;
   readonly answer: string | RegExp;
 }
@@ -25,13 +25,13 @@ function afterHandshake(...messages: readonly Buffer[]): HostileInput['send'] {
   return (port) => lastAnswer(port, handshake, ...messages);
 }
 
-/** Sends `SELECT ?` with these bytes for its parameters. */
+/** Sends `SELECT ?` with these bytes as its parameter tuple. */
 function withTuple(tuple: Buffer, schema = 0): HostileInput['send'] {
   const body = Buffer.concat([uint64(0), text('SELECT ?'), tuple]);
   return (port) => lastAnswerIn(port, 'hostile', frame(query, body, schema));
 }
 
-/** The bytes of one parameter with the type `code`. */
+/** Encodes a single parameter of type `code`. */
 function oneValue(code: number, value: Buffer): Buffer {
   return Buffer.concat([Buffer.from([1, code, 0, 0, 0, 0, 0, 0]), value]);
 }
@@ -285,7 +285,7 @@ const membership: readonly HostileInput[] = [
   },
 ];
 
-/** All inputs, in groups for the parts of the protocol. */
+/** All inputs, grouped by the part of the protocol that they exercise. */
 export const hostileInputs: readonly HostileInput[] = [
   ...handshakes,
   ...sizes,

@@ -2,7 +2,7 @@ import type { Random } from '../../src/base/random.ts';
 
 type Rule = readonly string[];
 
-/** A grammar for random SQL. `{name}` stands for one of the alternatives of the rule `name`. */
+/** A grammar for random SQL. `{name}` expands to one of the alternatives of the rule `name`. */
 const grammar: Readonly<Record<string, Rule>> = {
   statement: [
     'CREATE TABLE IF NOT EXISTS {table} ({column} {type}, {column}2 {type})',
@@ -99,7 +99,7 @@ const grammar: Readonly<Record<string, Rule>> = {
 
 const MAXIMUM_DEPTH = 5;
 
-/** Makes a random text, which is mostly valid SQL. */
+/** Generates a random string that is usually valid SQL. */
 export function randomSql(random: Random): string {
   return expanded('{statement}', random, 0);
 }

@@ -5,7 +5,10 @@ import type { HostileInput } from './inputs.ts';
 
 let databases = 0;
 
-/** Runs SQL in a new database: with EXEC_SQL, or with QUERY_SQL for a text that begins with "?". */
+/**
+ * Builds an input that runs SQL in a new database. Strings that start with "?" use QUERY_SQL, and
+ * the others EXEC_SQL.
+ */
 function session(name: string, sql: readonly string[], answer: string | RegExp): HostileInput {
   const database = `sql-${databases++}`;
   const messages = sql.map((text) =>
@@ -14,7 +17,7 @@ function session(name: string, sql: readonly string[], answer: string | RegExp):
   return { name, answer, send: (port) => lastAnswerIn(port, database, ...messages) };
 }
 
-/** Statements that need too much stack. */
+/** Statements that would overflow the stack. */
 const deep: readonly HostileInput[] = deepStatements.map(({ name, setUp, sql, failure }) =>
   session(
     name,

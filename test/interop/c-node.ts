@@ -11,22 +11,25 @@ import {
 const source = join(import.meta.dirname, 'c-node/node.c');
 const binary = join(import.meta.dirname, 'bin/c-node');
 
-/** How to start a C server. */
 export interface CNodeOptions {
   readonly directory: string;
   readonly id?: number;
   readonly port?: number;
-  /** Default: 127.0.0.1 */
+  /** Defaults to 127.0.0.1. */
   readonly host?: string;
   /** Any of threshold=N, trailing=N, latency=MS and domain=N. c-node/node.c explains them. */
   readonly options?: readonly string[];
 }
 
-/** Builds the program of the C server. @returns undefined, or the command that failed and its error */
+/**
+ * Builds the C server's executable. Returns undefined on success, or the failed command and its
+ * error.
+ */
 export function cNodeMissing(): string | undefined {
   if (existsSync(binary) && statSync(binary).mtimeMs > statSync(source).mtimeMs) return undefined;
   mkdirSync(join(binary, '..'), { recursive: true });
-  // Test files run side by side, so the binary must appear in one step.
+  // Compile to a temporary name and then rename it. Test files run concurrently, so another one
+  // must never see a half-written binary.
   const fresh = `${binary}.${process.pid}`;
   const args = ['-O1', '-Wall', '-Wextra', '-o', fresh, source, '-ldqlite', '-lpthread'];
   try {
@@ -40,8 +43,10 @@ export function cNodeMissing(): string | undefined {
 }
 
 /**
- * The version of the C library, such as `1.18.6`. For the library of the system pkg-config knows it: Debian's 1.11.1 calls
- * itself 1.10.0. @param folder holds another build of the shared library
+ * Returns the C library's version, such as `1.18.6`. The system library's version comes from
+ * pkg-config, because Debian's 1.11.1 reports itself as 1.10.0.
+ * @param folder a directory with another build of the shared library, to query instead of the
+ * system one
  */
 export function cLibraryVersion(folder?: string): string {
   const [command, args, env] =
@@ -51,14 +56,14 @@ export function cLibraryVersion(folder?: string): string {
   return execFileSync(command, args, { env, encoding: 'utf8' }).trim();
 }
 
-/** The command line of a C server. */
+/** Builds the command line for a C server. */
 export function cNodeCommand(options: CNodeOptions & { readonly port: number }): ServerCommand {
   const { id, port, directory, host = '127.0.0.1' } = options;
   const args = [String(id ?? 1), `${host}:${port}`, directory, ...(options.options ?? [])];
   return { command: binary, args, port, ready: 'ready' };
 }
 
-/** Starts a C server. With an empty directory it makes a cluster of one server. */
+/** Starts a C server. With an empty directory, it bootstraps a single-server cluster. */
 export async function startCNode(options: CNodeOptions): Promise<ServerProcess> {
   return startServer(cNodeCommand({ ...options, port: options.port ?? (await freePort()) }));
 }

@@ -12,7 +12,7 @@ const DEADLINE_MS = 60_000;
 
 t.setTimeout(300_000);
 
-/** A server with certificates of `dqlited cert`. Clients need one, too. */
+/** Starts a server with certificates from `dqlited cert`. Clients must also present one. */
 async function serverWithTls(t: Test): Promise<{ address: string; certificates: string }> {
   const certificates = join(await temporaryDirectory(t), 'certs');
   t.equal((await dqlited(['cert', 'init', '127.0.0.1', '--dir', certificates])).code, 0);

@@ -17,7 +17,10 @@ interface Program {
   readonly name: string;
   readonly tool: Tool;
   readonly report: (database: string) => Record<string, unknown>;
-  /** The parts of the report that differ with the C library 1.11.1. */
+  /**
+   * The fields of `report` that are expected to differ when the program runs against a C dqlite
+   * 1.11.1 server, with their values there.
+   */
   readonly onCNode: Record<string, unknown>;
 }
 
@@ -52,7 +55,8 @@ for (const { name, tool, report } of programs) {
   });
 }
 
-// This checks the programs and the expected reports.
+// Run the same programs against a C dqlite server, to check that the programs and their expected
+// reports are themselves correct.
 const skip = cNodeMissing() ?? ciOnly.skip;
 t.test('the same programs work on a C server', { skip }, async (t) => {
   const node = await startCNode({ directory: await temporaryDirectory(t) });
@@ -101,7 +105,10 @@ async function reportOf(tool: Tool, server: ServerProcess, database: string): Pr
   return JSON.parse(stdout);
 }
 
-/** Runs statements and dot commands, each in its own shell. @returns the output of each, with ADDRESS for the address */
+/**
+ * Runs statements and dot commands, each in its own shell. Returns their outputs, with the address
+ * replaced by ADDRESS.
+ */
 async function shellSession(t: Test, server: ServerProcess): Promise<Record<string, string>> {
   const commands = [
     'CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT, b BLOB, yes BOOLEAN, at DATETIME)',

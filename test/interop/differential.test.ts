@@ -27,7 +27,7 @@ t.test(
       cNodeCommand({ directory: directories[0], port: await freePort() }),
     );
     t.teardown(() => theirs.kill());
-    // The C library 1.11.1 does not wait for the write lock.
+    // Disable the busy timeout, because the C library 1.11.1 does not wait for the write lock.
     const flags = ['--busy-timeout', '0'];
     const ours = await startServer(
       daemonCommand({ directory: directories[1], port: await freePort(), flags }),
@@ -58,12 +58,13 @@ t.test(
     }
     t.comment(`${sessions} sessions, ${answers} answers, DIFFERENTIAL_SEED=${seed}`);
     t.ok(answers > sessions);
-    // If dqlited let two clients write at the same time, there would be many.
+    // Tolerate a few writes that only the C library rejects, about one per 50 sessions. There would
+    // be many more if dqlited let two clients write at once.
     t.ok(refusals <= 1 + sessions / 50, `${refusals} writes were only refused by the C library`);
   },
 );
 
-/** Sends all steps to a server. @returns its answers, one line each */
+/** Sends all steps to a server, and returns its responses, one line each. */
 async function play(port: number, database: string, steps: readonly Step[]): Promise<string[]> {
   const wires: WireConnection[] = [];
   for (let i = 0; i < connectionCount; i++) {
@@ -82,7 +83,7 @@ async function play(port: number, database: string, steps: readonly Step[]): Pro
   return answers;
 }
 
-/** Receives one answer, with all batches of rows. */
+/** Receives one response, including all of its row batches. */
 async function answerOf(wire: WireConnection): Promise<string> {
   const batches: string[] = [];
   for (;;) {
@@ -96,7 +97,7 @@ async function answerOf(wire: WireConnection): Promise<string> {
   }
 }
 
-/** Describes a response in one line. A hash shows every difference in its bytes. */
+/** Formats a response on one line, with a hash that reveals any difference in its bytes. */
 function lineOf(received: Received): string {
   const line = describeResponse(received);
   if (received.kind !== 'message') return line;
@@ -104,8 +105,9 @@ function lineOf(received: Received): string {
 }
 
 /**
- * 1.11 seldom refuses a write because another client reads in a transaction, or because of a schema that is out of date. Then the databases differ,
- * and the rest of the session cannot be compared.
+ * Detects the rare case in which C dqlite 1.11 rejects a write because another client has a read
+ * transaction open, or because of a stale schema. The databases then diverge, so the rest of the
+ * session cannot be compared.
  */
 function isRefusedThere(expected: string, actual: string): boolean {
   const refused = /^FAILURE (5 "database is locked"|1 "\w+ \w+ already exists")/;
@@ -114,19 +116,24 @@ function isRefusedThere(expected: string, actual: string): boolean {
 
 const busy = /^FAILURE (5|517) "database is locked"/;
 
-/** Whether two answers are equal, or differ only as C 1.11 and C 1.18 do. dqlited answers as 1.18. */
+/**
+ * Returns whether two responses are equal, or differ only in the ways that C dqlite 1.11 and 1.18
+ * differ. dqlited follows 1.18.
+ */
 function isSame(step: Step | undefined, expected: string, actual: string): boolean {
   if (expected === actual) return true;
-  // When a query fails while it runs, 1.11 sends the number of columns and the first name instead of code and text.
+  // When a query fails during execution, C dqlite 1.11 sends the column count and the first column
+  // name instead of the error code and message.
   const isWrongFailure = /^FAILURE ([02-4] |1 "\w+" |5 (?!"database is locked"))/.test(expected);
   if (isWrongFailure) return actual.startsWith('FAILURE');
-  // 1.11 reports a changed schema (code 17) for a statement that cannot be compiled at all.
+  // C dqlite 1.11 reports a schema change (code 17) for a statement that does not compile at all.
   if (expected.startsWith('FAILURE 17 ')) return textOf(expected) === textOf(actual);
-  // Of two errors each server may find another one first.
+  // If two errors apply, each server may report a different one.
   if (busy.test(expected)) return actual.startsWith('FAILURE');
   if (expected.startsWith('FAILURE')) return busy.test(actual);
-  // A write that finds the database locked sets the count of changes to 0 in 1.11, and leaves it as it was in dqlited. The
-  // next statement that changes nothing reports this count.
+  // A write that finds the database locked resets the connection's count of affected rows to 0 in C
+  // dqlite 1.11, but leaves it unchanged in dqlited. The next statement that is not a write reports
+  // that count, so tolerate a difference there.
   const [rowid] = /^RESULT -?\d+ 0 /.exec(expected) ?? [];
   const isWrite = /^(run )?(INSERT|REPLACE|UPDATE|DELETE|WITH)/.test(step?.text ?? '');
   return rowid !== undefined && !isWrite && actual.startsWith(rowid.slice(0, -2));

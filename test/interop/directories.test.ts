@@ -6,7 +6,10 @@ import { cNodeCommand, cNodeMissing } from './c-node.ts';
 
 type Kind = 'dqlited' | 'a C server';
 
-/** With a snapshot every 40 entries the directory has closed segments, snapshots and an open segment. */
+/**
+ * With a snapshot every 40 entries, the directory contains closed segments, snapshots and an open
+ * segment.
+ */
 const commandOf: Record<Kind, (directory: string, port: number) => ServerCommand> = {
   dqlited: (directory, port) => {
     const flags = ['--snapshot-threshold', '40', '--snapshot-trailing', '40'];
@@ -44,7 +47,10 @@ for (const [first, second] of [
   }
 }
 
-/** Counts the correct rows of two databases. It writes first, to show that the databases accept writes. */
+/**
+ * Counts the valid rows in two databases. It writes first, to show that the databases accept
+ * writes.
+ */
 async function contents(port: number): Promise<number[]> {
   const counts: number[] = [];
   for (const database of ['one', 'two']) {

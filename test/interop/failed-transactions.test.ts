@@ -1,7 +1,8 @@
 /**
- * What real drivers make of a transaction that the server has failed. Each driver runs in a small
- * program that reads one command per line, and answers `ok` or `error …`: `begin`, `read SQL`,
- * `write SQL`, `commit`, `rollback`, and `alone SQL` for a statement outside of a transaction.
+ * Tests how real drivers handle a transaction that the server has aborted. Each driver runs in a
+ * small program that reads one command per line, and replies with `ok` or `error …`. The commands
+ * are `begin`, `read SQL`, `write SQL`, `commit`, `rollback`, and `alone SQL` for a statement
+ * outside a transaction.
  */
 import { execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -54,7 +55,10 @@ async function kill() {
   await fetch(`http://${daemon.address}/api/sessions/${id}/kill`, { method: 'POST' });
 }
 
-/** What happens to the transaction after its first write, and the call that finds out. */
+/**
+ * Each entry describes a failure that hits the transaction after its first write, and the driver
+ * call that detects it.
+ */
 const failures = {
   'a conflict at COMMIT': [conflict, 'commit'],
   'a lock that is held at COMMIT': [holdLock, 'commit'],
@@ -69,8 +73,9 @@ const failures = {
 };
 
 /**
- * After errors 13 and 516, dqlite-dbapi considers the transaction over. Its `commit()` and
- * `rollback()` then send nothing, so the program has to execute ROLLBACK, as the manual says.
+ * After errors 13 (SQLITE_FULL) and 516 (SQLITE_ABORT_ROLLBACK), dqlite-dbapi considers the
+ * transaction to be over. Its `commit()` and `rollback()` then send nothing, so the program has to
+ * execute ROLLBACK itself, as the manual explains.
  */
 const endsSilently = (driver, failure) =>
   ['dqlite-dbapi', 'SQLAlchemy'].includes(driver) && /^an? (abort|limit) half-way/.test(failure);

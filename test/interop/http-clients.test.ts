@@ -10,7 +10,7 @@ import { Workload } from './workload.ts';
 // The first run installs the packages.
 t.setTimeout(600_000);
 
-/** The clients of workload.mjs, and what each sees of its own writes. */
+/** The expected result of each client's workload in http/workload.mjs, keyed by client name. */
 const clients = {
   client: {
     code: 'SQLITE_CONSTRAINT',

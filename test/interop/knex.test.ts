@@ -33,7 +33,7 @@ t.test('Knex works on the client', { skip: packages.missing ?? false }, async (t
   t.strictSame(await db('notes').insert({ text: 'c' }).returning('id'), [{ id: 2 }]);
   await t.rejects(
     db.transaction(async (tx: typeof db) => {
-      // Programs start queries of a transaction at the same time.
+      // Applications issue queries concurrently within a transaction.
       await Promise.all([tx('notes').delete(), tx('notes').insert({ text: 'dropped' })]);
       throw new Error('mine');
     }),

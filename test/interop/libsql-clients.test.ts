@@ -44,7 +44,10 @@ const clients: [name: string, line: string[], scheme: string][] = [
   ['go', go, 'wss'],
 ];
 
-/** Runs nginx with packaging/nginx.conf, in which only addresses and paths are replaced. Returns its address. */
+/**
+ * Runs nginx with packaging/nginx.conf, replacing only its addresses and paths. Returns its
+ * address.
+ */
 async function startNginx(
   t: Test,
   ports: number[],
@@ -60,7 +63,8 @@ async function startNginx(
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (one) => `${one}_temp_path ${folder};`,
   );
-  // Debian lacks the group that this build uses by default. Other users than root stay who they are.
+  // Set the group explicitly, because this nginx build's default group does not exist on Debian.
+  // The `user` directive has no effect unless nginx runs as root.
   const main = `user root root; daemon off; master_process off; pid ${folder}/pid; events {}`;
   const file = join(folder, 'nginx.conf');
   writeFileSync(file, `${main} http { access_log off; ${paths.join(' ')}\n${recipe}}`);
@@ -99,7 +103,8 @@ t.test(
     })) {
       t.match(await ask(`https://${addresses.nginx}${path}`, { ca }), { status }, path);
     }
-    // The server answers before the body is sent, and nginx has not refused its length.
+    // Announce a 1 GiB body but send only one byte. A 401 from the server shows that nginx
+    // forwarded the request instead of rejecting its length.
     const upload = { ca, method: 'PUT', headers: { 'content-length': 2 ** 30 }, body: 'x' };
     const file = `https://${addresses.nginx}/v1/namespaces/big/file`;
     t.match(await ask(file, upload), { status: 401 }, 'nginx does not cap imports');

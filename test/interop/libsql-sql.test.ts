@@ -16,12 +16,16 @@ t.setTimeout(900_000);
 const tools = {
   drizzle: nodePackages(join(import.meta.dirname, 'migrations')),
   mastra: nodePackages(join(import.meta.dirname, 'mastra')),
-  // Mastra needs Node.js 22.
+  // Mastra needs Node.js 22 or later, so run it with this pinned release rather than the Node.js
+  // that runs the tests.
   node: nodeRelease('26.15.0'),
 };
 const skip = Object.values(tools).find(({ missing }) => missing)?.missing ?? false;
 
-/** A project with drizzle-kit. The returned function migrates its table to this definition of a column. */
+/**
+ * Sets up a drizzle-kit project. The returned function migrates its table to a given column
+ * definition.
+ */
 async function drizzleProject(t, url, authToken, environment) {
   const cwd = await temporaryDirectory(t);
   symlinkSync(join(tools.drizzle.command, 'node_modules'), join(cwd, 'node_modules'));

@@ -18,7 +18,7 @@ const rounds = numberSetting('MIGRATION_ROUNDS', 2);
 const withPayload = numberSetting('PAYLOAD', 0) > 0;
 const random = seededRandom(numberSetting('MIGRATION_SEED', 1));
 
-/** With so many rows a rebuild takes long enough to be hit. */
+/** Enough rows that a rebuild lasts long enough for a fault to interrupt it. */
 const ROWS = 20_000;
 
 t.setTimeout(900_000 + rounds * 240_000);
@@ -32,14 +32,23 @@ const rows = `WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n W
     INSERT INTO posts (id, title) SELECT i, 'post ' || i FROM n;
   INSERT INTO posts_tags (id, _order, _parent_id) SELECT id, 1, id FROM posts`;
 
-/** Stands between a tool and the servers as a load balancer does, and sees when the tool begins to rebuild a table. */
+/**
+ * A load balancer between a tool and the servers, which detects when the tool starts to rebuild a
+ * table.
+ */
 class Balancer {
   url = '';
-  /** The address of the server that gets the requests. */
+  /** The address of the server to which requests are forwarded. */
   server = '';
-  /** How long each request took, from the one on that switches foreign keys off. */
+  /**
+   * The duration of each request of the table rebuild. The rebuild starts with the first request
+   * that disables foreign keys or mentions a `__new_` table.
+   */
   durationsMs: number[] = [];
-  /** Is called before such a request is passed on, with its index. */
+  /**
+   * Called before each request of the table rebuild is forwarded, with that request's index in
+   * `durationsMs`.
+   */
   onRequest = (_: number): void => {};
 
   static async start(t: Test): Promise<Balancer> {
@@ -72,7 +81,10 @@ class Balancer {
 const servers = await Servers.start(t, textSetting('MIGRATION_PROGRAM', program));
 const balancer = await Balancer.start(t);
 
-/** Installs the packages of a folder beside this file, and puts its scripts there. */
+/**
+ * Installs the npm packages of the directory `name` next to this file, and copies that directory's
+ * scripts to where the packages are installed.
+ */
 function installed(name: string): Tool {
   const source = join(import.meta.dirname, name);
   const packages = nodePackages(source);
@@ -80,19 +92,25 @@ function installed(name: string): Tool {
   return packages;
 }
 
-/** Runs a script of Node.js in the folder of its packages. Returns its output if it has failed. */
+/**
+ * Runs a Node.js script in the directory where its packages are installed. Returns undefined on
+ * success, or the script's output if it fails.
+ */
 function run(packages: Tool, args: readonly string[]): Promise<string | undefined> {
   const cwd = packages.missing === undefined ? packages.command : '';
   const command = outside('env', ['DO_NOT_TRACK=1', process.execPath, ...args]);
   return new Promise((resolve) => {
     execFile(...command, { cwd, timeout: 200_000 }, (error, out, err) =>
-      // drizzle-kit ends with code 0 after some errors.
+      // drizzle-kit exits with code 0 after some errors.
       resolve(error !== null || /Error/.test(out + err) ? `${out}${err}`.slice(-1500) : undefined),
     ).stdin?.end();
   });
 }
 
-/** Lets a tool rebuild the table `posts` of one database after the other. The first rebuild is not disturbed: it shows how long they take. */
+/**
+ * Has a schema migration tool rebuild the `posts` table once in each of a series of databases. The
+ * first rebuild runs without faults, to measure how long one takes.
+ */
 async function rebuilds(
   t: Test,
   name: string,
@@ -105,7 +123,7 @@ async function rebuilds(
     const database = await connect({ servers: servers.addresses, database: `${name}${round}` });
     await database.exec(`BEGIN; ${schema}; ${rows}; COMMIT`);
     const leader = await servers.cluster.leader();
-    // The tool talks to a follower, and so hears what the cluster makes of the loss of its leader.
+    // Point the tool at a follower, so that it sees how the cluster handles the loss of its leader.
     balancer.server = servers.addresses.find((address) => address !== leader.address) ?? '';
     const fault = round % 2 === 0 ? 'transfer' : 'kill';
     const hit = round === 0 ? -1 : random.int(0, usualMs.length - 1);
@@ -123,7 +141,8 @@ async function rebuilds(
     const tables = await database.query<{ name: string; sql: string }>(
       "SELECT name, sql FROM sqlite_schema WHERE name IN ('posts', '__new_posts') ORDER BY name DESC",
     );
-    // A tool that works without a transaction and gives up may leave the posts under their other name.
+    // Count the rows in whichever table exists, because a tool that uses no transaction may give up
+    // while the table still has its temporary name.
     const count = (table?: string) => database.query(`SELECT count(*) FROM ${table}`).value();
     t.strictSame(
       [await count(tables[0]?.name), await count('posts_tags')],

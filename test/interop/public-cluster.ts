@@ -7,7 +7,10 @@ import { lastingPort } from '../support/ports.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { TokenSigner } from '../support/tokens.ts';
 
-/** Three servers as they would stand on the internet: with TLS, tokens, and HTTPS on `ports` with the certificate `web`. */
+/**
+ * Starts three servers configured for the public internet: with TLS, tokens, and HTTPS on `ports`
+ * using the certificate `web`.
+ */
 export async function publicCluster(t: Test) {
   const folder = await temporaryDirectory(t);
   const server = await (await TestAuthority.create(join(folder, 'own'))).issue('server', true);

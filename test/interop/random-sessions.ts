@@ -2,7 +2,7 @@ import type { Random } from '../../src/base/random.ts';
 import { type Parameter, request } from '../support/wire.ts';
 import { ownTables, preparedStatements, type SqlKind, schema, sqlOf } from './session-grammar.ts';
 
-/** The connections of a session. */
+/** The number of connections in a session. */
 export const connectionCount = 3;
 const stepCount = 80;
 
@@ -13,7 +13,10 @@ export interface Step {
   readonly message: Buffer;
 }
 
-/** A random session: its answers are the same on every server. */
+/**
+ * Generates a random sequence of requests for which dqlited and C dqlite should give the same
+ * responses.
+ */
 export function sessionOf(random: Random): Step[] {
   const steps: Step[] = schema.map((sql) => ({
     connection: 0,
@@ -33,7 +36,7 @@ export function sessionOf(random: Random): Step[] {
   return [...steps, ...conclusion];
 }
 
-/** Reads everything that a session has written. */
+/** The final steps, which read back everything that a session has written. */
 const conclusion: readonly Step[] = [
   'SELECT type, name, tbl_name, sql FROM sqlite_schema ORDER BY name',
   ...['t', 'u', 'typed', 'kept', 'child', 'counted', 'strict_ones'].map(

@@ -1,4 +1,7 @@
-/** The reports that the programs in `go/` and `python/` must print. */
+/**
+ * This file defines the reports that the client programs in `go/` and `python/` must print. These
+ * are the errors that the Go programs must report.
+ */
 
 const goErrors = [
   '1555 UNIQUE constraint failed: strict_ones.id',
@@ -11,7 +14,10 @@ const goErrors = [
 
 const values = ['-9223372036854775808', '9223372036854775807', 1.5, 'hé\nllo', '0001ff', 0];
 
-/** The report of the Go programs. @param parameters how many parameters the largest statement had */
+/**
+ * Returns the expected report of the Go programs.
+ * @param parameters the number of parameters in the largest statement
+ */
 export function goReport(database: string, parameters: number): Record<string, unknown> {
   return {
     types: [1, 1, ...values, false, true, 1700000000, true, false],
@@ -36,7 +42,7 @@ export function goReport(database: string, parameters: number): Record<string, u
   };
 }
 
-/** The report of the Python program. */
+/** Returns the expected report of the Python program. */
 export function pythonReport(database: string): Record<string, unknown> {
   return {
     client: {

@@ -1,8 +1,9 @@
 import type { Random } from '../../src/base/random.ts';
 
 /**
- * A grammar for random SQL. `{name}` stands for one of the alternatives of the rule `name`. All versions of SQLite and of the
- * C library in use give the same answers to this SQL.
+ * A grammar for random SQL. `{name}` expands to one of the alternatives of the rule `name`. The
+ * generated SQL yields the same results in all the versions of SQLite and C dqlite that the tests
+ * compare.
  */
 const grammar: Readonly<Record<string, readonly string[]>> = {
   write: [
@@ -138,7 +139,8 @@ const grammar: Readonly<Record<string, readonly string[]>> = {
     "'it''s'",
     '1.5',
     '-0.25',
-    // No zero byte: in a text, C servers cut the value there, and dqlited sends it as a blob.
+    // Avoid zero bytes: C servers truncate text at one, whereas dqlited sends such a value as a
+    // blob.
     "x'01ff10'",
     "x''",
     '9223372036854775807',
@@ -196,8 +198,9 @@ export const schema = [
 ] as const;
 
 /**
- * Temporary tables that every connection makes for itself. They are filled before the other steps: in dqlited and C 1.18 a
- * write to a temporary table needs the write lock of the database, in C 1.11 it does not.
+ * Temporary tables that each connection creates for itself. They are filled before the other steps,
+ * because writing to a temporary table needs the database's write lock in dqlited and C 1.18, but
+ * not in C 1.11.
  */
 export const ownTables = [
   'CREATE TEMP TABLE scratch (x)',
@@ -208,8 +211,9 @@ export const ownTables = [
 ] as const;
 
 /**
- * The statements that every connection prepares at its start and uses until the end, also after changes of the schema. None
- * has `SELECT *`: after a change of the schema dqlited and the C library return different columns, on purpose.
+ * The statements that each connection prepares at the start and keeps using, even after schema
+ * changes. None uses `SELECT *`, because after a schema change dqlited deliberately returns
+ * different columns for it than the C library does.
  */
 export const preparedStatements: readonly (readonly [sql: string, parameters: number])[] = [
   ['INSERT INTO t VALUES (?, ?, ?)', 3],
@@ -225,7 +229,7 @@ export const preparedStatements: readonly (readonly [sql: string, parameters: nu
 
 export type SqlKind = 'write' | 'schema' | 'control' | 'read' | 'value';
 
-/** Makes a random statement, or a random value. */
+/** Generates a random statement or value. */
 export function sqlOf(kind: SqlKind, random: Random): string {
   return expanded(`{${kind}}`, random);
 }

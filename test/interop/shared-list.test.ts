@@ -21,7 +21,7 @@ t.test(
   'two browsers share a list, also when the leader is killed',
   { skip: tool.missing ?? false },
   async (t) => {
-    // As `npm install` does for the dependency on this checkout.
+    // Link this checkout as a dependency, as `npm install` would.
     const folder = await temporaryDirectory(t);
     cpSync(join(root, 'examples/shared-list'), folder, {
       recursive: true,

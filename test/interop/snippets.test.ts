@@ -28,7 +28,7 @@ t.test(
     const places = ['--typeRoots', join(root, 'node_modules/@types')];
     const checked = spawnSync(
       ...outside(process.execPath, [compiler, ...options, ...types, ...places, file]),
-      // There is a tsconfig.json in this checkout, which has other files.
+      // Run outside the checkout, whose tsconfig.json lists other files.
       { cwd: folder },
     );
     t.equal(checked.status, 0, String(checked.stdout));
@@ -43,7 +43,10 @@ t.test(
   },
 );
 
-/** The first example prepares the others. Each of them has its own names. */
+/**
+ * Combines the examples into one program. The first example provides the setup, and each of the
+ * others runs in its own scope.
+ */
 function programOf([first = '', ...others]: readonly string[]): string {
   const imports: string[] = [];
   const bodies = others.map((code) => {

@@ -7,7 +7,9 @@ import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
-/** Clients of other TLS libraries get the bytes that a client in plain text gets. */
+/**
+ * Tests that clients that use other TLS libraries receive the same bytes as a plain-text client.
+ */
 
 t.setTimeout(300_000);
 
@@ -22,7 +24,10 @@ function missing(command: string, ...args: string[]): string | false {
   return spawnSync(command, args).status !== 0 && `${command} is not installed`;
 }
 
-/** The answers to `opening` and to queries whose rows fit into one message each, in plain text. */
+/**
+ * Sends `opening` and then the queries over a connection without TLS, and returns the responses.
+ * The result of each query must fit in one message, because only one message is read per request.
+ */
 async function plainAnswers(queries: readonly Buffer[]): Promise<Buffer> {
   const connection = await WireConnection.connect(daemon.port);
   connection.send(Buffer.concat([opening, ...queries]));
@@ -78,7 +83,8 @@ t.test('the client of OpenSSL changes its keys between requests', noOpenSsl, asy
   }
 
   await sendAndCompare(opening);
-  // With `k` the client changes its own key. With `K` it asks the server to change its key, too.
+  // These are `openssl s_client` commands for a TLS key update: `k` makes the client update its own
+  // key, and `K` also asks the server to update its key.
   for (const [i, command] of ['k', 'K', 'K'].entries()) {
     client.stdin.write(`${command}\n`);
     await until(

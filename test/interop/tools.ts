@@ -13,19 +13,22 @@ import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
 import { nightlyOnly } from '../support/settings.ts';
 
-/** A program that a test runs. `missing` says why it is not available: the command that failed, and its error. */
+/**
+ * A program that a test runs. If it is unavailable, `missing` holds the command that failed and its
+ * error.
+ */
 export type Tool =
   | { readonly command: string; readonly args: readonly string[]; readonly missing?: undefined }
   | { readonly missing: string };
 
-/** Programs that tests build or install. Git ignores this folder. */
+/** A git-ignored directory for the programs that tests build or install. */
 const cache = join(import.meta.dirname, 'bin');
 
 const { lock } = (await import(join(import.meta.dirname, '../../scripts/lock.mjs'))) as {
   lock: (path: string) => { release: () => void };
 };
 
-/** Several test processes may want the same program at the same time: one of them installs it. */
+/** Runs `install` under a lock, since several test processes may need the same program at once. */
 function installAlone(name: string, install: () => Tool): Tool {
   mkdirSync(cache, { recursive: true });
   const { release } = lock(join(cache, `${name}.lock`));
@@ -36,7 +39,10 @@ function installAlone(name: string, install: () => Tool): Tool {
   }
 }
 
-/** Builds the Go program in the folder `source`, without cgo. Go downloads the modules. @param folder for the program */
+/**
+ * Builds the Go program in `source` without cgo. Go downloads the modules.
+ * @param folder the directory in which to put the executable
+ */
 export function goProgram(source: string, folder = cache): Tool {
   const output = join(folder, basename(source));
   const args = ['build', '-tags', 'nosqlite3', '-o', output, '.'];
@@ -45,8 +51,8 @@ export function goProgram(source: string, folder = cache): Tool {
 }
 
 /**
- * A Go program that its makers publish as a module, like `example.org/cmd/program@v1.2.3`. To build it may take minutes, so that happens
- * once, and only in `.ci/nightly`.
+ * Installs a Go program that is published as a module, such as `example.org/cmd/program@v1.2.3`.
+ * The build can take minutes, so it runs only once, and only in `.ci/nightly`.
  */
 export function publishedGoProgram(module: string): Tool {
   const [path = '', version = ''] = module.split('@');
@@ -54,7 +60,8 @@ export function publishedGoProgram(module: string): Tool {
   const tool = { command: join(folder, basename(path)), args: [] };
   if (existsSync(tool.command)) return tool;
   if (nightlyOnly.skip !== false) return { missing: String(nightlyOnly.skip) };
-  // Another test may look for the program while it is copied.
+  // Install to a temporary directory and rename it afterwards, so that a concurrent test never
+  // finds a half-copied program.
   const unfinished = `${folder}-${process.pid}`;
   const environment = { GOBIN: unfinished };
   const failure = run('go', ['install', module], { environment, minutes: 15 });
@@ -64,7 +71,10 @@ export function publishedGoProgram(module: string): Tool {
   return tool;
 }
 
-/** Builds the Go program in the folder `source` with the C library of Debian. It needs libdqlite-dev and libraft-dev. */
+/**
+ * Builds the Go program in `source` against Debian's C library. Requires libdqlite-dev and
+ * libraft-dev.
+ */
 export function goProgramWithC(source: string): Tool {
   const output = join(cache, basename(source));
   const environment = { CGO_LDFLAGS_ALLOW: '-Wl,-z,now' };
@@ -72,7 +82,10 @@ export function goProgramWithC(source: string): Tool {
   return failure === undefined ? { command: output, args: [] } : { missing: failure };
 }
 
-/** `workload.py` in the folder `name`, with the packages of its `requirements.txt` in a virtual environment. */
+/**
+ * Installs the `requirements.txt` of the directory `name` in a Python virtual environment, and
+ * returns the command that runs that directory's `workload.py`.
+ */
 export function pythonProgram(name = 'python'): Tool {
   return installAlone(name, () => installPython(name));
 }
@@ -96,25 +109,25 @@ function installPython(name: string): Tool {
   return tool;
 }
 
-/** The `dqlite` shell of Debian. */
+/** Returns Debian's `dqlite` shell. */
 export function shellProgram(): Tool {
   const failure = run('dqlite', ['--help']);
   return failure === undefined ? { command: 'dqlite', args: [] } : { missing: failure };
 }
 
-/** Debian's browser. */
+/** Returns Debian's Chromium. */
 export function browserProgram(): Tool {
   const failure = run('chromium', ['--version']);
   return failure === undefined ? { command: '/usr/bin/chromium', args: [] } : { missing: failure };
 }
 
-/** Prometheus of Debian. `name`: prometheus or promtool. */
+/** Returns Debian's `prometheus` or `promtool`, depending on `name`. */
 export function prometheusProgram(name: string): Tool {
   const failure = run(name, ['--version']);
   return failure === undefined ? { command: name, args: [] } : { missing: failure };
 }
 
-/** A release of Node.js, installed from its npm package. */
+/** Installs a Node.js release from its npm package. */
 export function nodeRelease(version: string): Tool {
   return installAlone(`node-${version}`, () => installNode(version));
 }
@@ -127,13 +140,16 @@ function installNode(version: string): Tool {
   const failure = run(
     'npm',
     ['install', '--prefix', folder, '--no-save', '--no-audit', '--no-fund', `${name}@${version}`],
-    // Else npm would load the modules of the test runner.
+    // Clear NODE_OPTIONS, or npm would load the test runner's modules.
     { environment: { NODE_OPTIONS: '' } },
   );
   return failure === undefined ? { command, args: [] } : { missing: failure };
 }
 
-/** Programs of conda-forge, which micromamba installs. `command` is the folder with the programs. */
+/**
+ * Installs conda-forge programs with micromamba. In the returned `Tool`, `command` is not an
+ * executable but the directory that contains the programs.
+ */
 export function condaPrograms(...names: readonly string[]): Tool {
   return installAlone(`conda-${names.join('-')}`, () => installFromConda(names));
 }
@@ -152,7 +168,10 @@ function installFromConda(names: readonly string[]): Tool {
   return tool;
 }
 
-/** The npm packages that the folder `source` wants. `command` is the folder in which they are installed. */
+/**
+ * Installs the npm dependencies of the project in `source`. In the returned `Tool`, `command` is
+ * not an executable but the directory in which they are installed.
+ */
 export function nodePackages(source: string): Tool {
   return installAlone(basename(source), () => installPackages(source));
 }
@@ -173,7 +192,10 @@ function installPackages(source: string): Tool {
   return tool;
 }
 
-/** `java`, with the libraries that `pom.xml` in the folder `source` wants on its class path. Maven downloads them. */
+/**
+ * Returns `java` with the dependencies of `source`'s `pom.xml` on its class path. Maven downloads
+ * them.
+ */
 export function javaWithLibraries(source: string): Tool {
   return installAlone(basename(source), () => {
     const folder = join(cache, basename(source));
@@ -191,7 +213,10 @@ export function javaWithLibraries(source: string): Tool {
   });
 }
 
-/** Prisma with the client for `prisma/schema.prisma`. `command` is the folder in which it is installed. */
+/**
+ * Installs Prisma and generates the client for `prisma/schema.prisma`. In the returned `Tool`,
+ * `command` is not an executable but the directory in which Prisma is installed.
+ */
 export function prismaPackages(): Tool {
   const source = join(import.meta.dirname, 'prisma');
   const packages = nodePackages(source);
@@ -223,7 +248,7 @@ function isNewEnough(command: string): boolean {
   return run(command, ['-c', check]) === undefined;
 }
 
-/** Runs a command. @returns undefined when it succeeded, else the command and the beginning of its error */
+/** Runs a command. Returns undefined on success, or the command and the start of its error. */
 function run(
   command: string,
   args: readonly string[],

@@ -3,13 +3,16 @@ import { createInterface } from 'node:readline';
 import { Acknowledgements } from '../multi-server/acknowledgements.ts';
 import { outside } from '../support/outside.ts';
 
-/** A running program that prints what it has seen, and then the outcome of each write: see http/workload.mjs. */
+/**
+ * A running client program, such as http/workload.mjs. The program first prints the results of its
+ * feature checks, which `seen` resolves to, and then the outcome of each write.
+ */
 export class Workload extends Acknowledgements {
   readonly seen: Promise<unknown>;
   readonly #child: ReturnType<typeof spawn>;
   readonly #ended: Promise<unknown>;
 
-  /** @param line the command, which variables like `NAME=value` may precede */
+  /** @param line the command, optionally preceded by variables such as `NAME=value` */
   constructor([first = '', ...rest]: readonly string[]) {
     super();
     const [command, args] = outside(first, rest);

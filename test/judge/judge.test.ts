@@ -8,14 +8,17 @@ import { type Court, Trial } from './trial.ts';
 
 const first = numberSetting('JUDGE_SEED', 1);
 const seeds = numberSetting('JUDGE_SEEDS', { short: 25, full: 60, nightly: 500 });
-/** Another build can be tried, such as an older release. */
+/** Set this to test a different build, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
-/** The run ends after so many seeds have failed. */
+/** The run stops once this many seeds have failed. */
 const mostFailures = numberSetting('JUDGE_FAILURES', 3);
 
-/** How many seeds run at the same time. */
+/** The number of seeds that run concurrently. */
 const lanes = numberSetting('JUDGE_LANES', 6);
-/** From so many seeds on, a run has every front end. */
+/**
+ * A run with at least this many seeds exercises every front end (each way of accessing the
+ * database, such as the wire protocol or HTTP).
+ */
 const ENOUGH_SEEDS = 100;
 
 t.setTimeout(300_000 + seeds * 5000);
@@ -58,7 +61,7 @@ t.test('every answer is that of native SQLite', { skip: noNativeSqlite }, async 
   for (const { process } of servers.cluster.nodes) t.equal(process.ending, 'running');
   for (const [name, { done, failed, lost, unknown }] of counts) {
     const statements = `${name}: ${done} done, ${failed} failed, ${lost} lost, ${unknown} unknown`;
-    // Servers that refuse everything would never be wrong.
+    // Guard against a vacuous pass: servers that reject everything never give a wrong result.
     if (next - first >= ENOUGH_SEEDS) t.ok(done > lost + unknown, statements);
   }
 });

@@ -2,16 +2,20 @@ import type { NativeAnswer, NativeSqlite } from './native.ts';
 import type { Statement, Value } from './statements.ts';
 import { isBroken, type Seen, type Told } from './told.ts';
 
-/** The servers have told something that native SQLite would not. */
+/** Thrown when the servers return something that native SQLite would not. */
 export class Mismatch extends Error {
   override readonly name = 'Mismatch';
 }
 
-/** One history of a database that explains all answers so far. */
+/** One possible history of a database that is consistent with all responses so far. */
 class World {
   readonly #native: NativeSqlite;
   readonly #id: number;
-  /** The values by chance that clients have read, by the names that they have in native.py. */
+  /**
+   * Maps placeholders to the values that clients have read in their place. native.py returns a
+   * placeholder for each nondeterministic value, such as the result of random(), and the first
+   * value that a client reads for it is taken as correct.
+   */
   readonly #chances: Map<string, Value>;
   readonly inTransaction: Set<string>;
 
@@ -56,7 +60,11 @@ class World {
     return this.#native.remove(this.#id);
   }
 
-  /** Runs statements that are `done` or have `failed`. Returns how the client was told something else. */
+  /**
+   * Runs a client's statements in native SQLite. Returns a description of how the response that the
+   * client received differs from SQLite's, or undefined if they match. `told.outcome` must be
+   * `done` or `failed`.
+   */
   async difference(session: string, told: Told): Promise<string | undefined> {
     let error: string | undefined;
     for (const [at, statement] of told.statements.entries()) {
@@ -106,11 +114,17 @@ class World {
   }
 }
 
-/** Follows what the clients of one database are told with native SQLite, with one connection for each session. */
+/**
+ * Checks the responses that the clients of one database receive against native SQLite, using one
+ * connection per session.
+ */
 export class Judge {
-  /** More than one only after an unknown outcome. */
+  /**
+   * The histories of the database that are consistent with all responses so far. There is more than
+   * one only after a request with an unknown outcome, which may or may not have taken effect.
+   */
   #worlds: World[];
-  /** Sessions that have lost a transaction which their clients have not ended yet. */
+  /** Sessions whose transaction was lost, and whose client has not ended it yet. */
   readonly #aborted = new Set<string>();
 
   private constructor(world: World) {
@@ -121,7 +135,10 @@ export class Judge {
     return new Judge(new World(native, await native.create()));
   }
 
-  /** A judge for the committed content, without any session. Call this while no outcome is in doubt. */
+  /**
+   * Returns a new `Judge` that starts from this one's committed content and has no sessions. Call
+   * this only while no write has an unknown outcome.
+   */
   async fork(): Promise<Judge> {
     return new Judge(await (this.#worlds[0] as World).fork());
   }
@@ -130,7 +147,11 @@ export class Judge {
     return this.#worlds.some((world) => world.inTransaction.has(session));
   }
 
-  /** @throws Mismatch when no history explains what the client was told */
+  /**
+   * Checks the response that a session received against each possible history of the database, and
+   * discards the histories that contradict it.
+   * @throws Mismatch if no history is consistent with the response
+   */
   async hear(session: string, told: Told): Promise<void> {
     const [first] = told.statements;
     if (this.#aborted.has(session) && told.outcome === 'done' && first !== undefined) {
@@ -146,7 +167,10 @@ export class Judge {
     for (const world of this.#worlds) await world.rollBack(session);
   }
 
-  /** The server has rolled back the transaction of this session, whose client has not ended it. */
+  /**
+   * Returns whether the server has rolled back this session's transaction and the client has yet to
+   * end it.
+   */
   isAborted(session: string): boolean {
     return this.#aborted.has(session);
   }
@@ -156,7 +180,10 @@ export class Judge {
     for (const world of this.#worlds) await world.endSession(session);
   }
 
-  /** Keeps one history. Call this when the others differ in nothing that is left: same content, and the session in doubt has ended. */
+  /**
+   * Discards all possible histories but one. Call this once they are equivalent, meaning that their
+   * content is the same and the session with the unknown outcome has ended.
+   */
   async settle(): Promise<void> {
     for (const world of this.#worlds.splice(1)) await world.remove();
   }
@@ -178,7 +205,10 @@ export class Judge {
     if (this.#worlds.length === 0) throw new Mismatch([...differences].join('\n  or '));
   }
 
-  /** Adds a history for each number of statements that may have run. */
+  /**
+   * Handles a request with an unknown outcome. Any prefix of its statements may have run, so this
+   * adds a possible history of the database for each prefix.
+   */
   async #branch(session: string, { statements, goesOn }: Told): Promise<void> {
     for (const world of [...this.#worlds]) {
       for (const statement of statements) {
@@ -194,7 +224,7 @@ function mayEnd({ sql }: Statement): boolean {
   return /^(COMMIT|END|ROLLBACK$|RELEASE outer_one|ROLLBACK TO outer_one)/.test(sql);
 }
 
-/** A value as JSON, cut to a length that a person can read. */
+/** Formats a value as JSON, truncated to a readable length. */
 export function shortly(value: unknown): string {
   const text = JSON.stringify(value).replaceAll(/x{20,}/g, 'x…');
   return text.length > 700 ? `${text.slice(0, 200)} … ${text.slice(-500)}` : text;

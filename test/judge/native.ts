@@ -3,11 +3,13 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Value } from './statements.ts';
 
-/** Why this machine has no judge; false when it has one. */
+/**
+ * The reason to skip the comparisons with native SQLite on this machine, or false if they can run.
+ */
 export const noNativeSqlite =
   spawnSync('python3', ['-c', 'import sqlite3']).status === 0 ? false : 'no python3 with sqlite3';
 
-/** What native SQLite has done with a statement. */
+/** The result of a statement in native SQLite. */
 export interface NativeAnswer {
   readonly error?: string;
   readonly rows: Value[][];
@@ -16,13 +18,16 @@ export interface NativeAnswer {
   readonly inTransaction: boolean;
 }
 
-/** The process of native.py, which explains worlds. */
+/**
+ * A child process that runs native.py, which holds several *worlds*: independent copies of a
+ * database together with its sessions.
+ */
 export class NativeSqlite {
   readonly #child;
   readonly #waiting: Waiter[] = [];
   #worlds = 0;
 
-  /** @param folder for the database files */
+  /** @param folder the directory in which the database files are stored */
   constructor(folder: string) {
     const script = join(import.meta.dirname, 'native.py');
     this.#child = spawn('python3', [script, folder], { stdio: ['pipe', 'pipe', 'inherit'] });
@@ -34,14 +39,17 @@ export class NativeSqlite {
     });
   }
 
-  /** Makes an empty world, or a copy of `original`. */
+  /** Creates an empty database in the child process, or a copy of `original`. */
   async create(original?: number): Promise<number> {
     const world = this.#worlds++;
     await this.#ask({ action: 'create', world, original });
     return world;
   }
 
-  /** Makes a world with the committed content of `original`. That is quicker than a copy. */
+  /**
+   * Creates a database with only the committed content of `original`, which is faster than a full
+   * copy.
+   */
   async fork(original: number): Promise<number> {
     const world = this.#worlds++;
     await this.#ask({ action: 'fork', world, original });

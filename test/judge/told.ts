@@ -1,6 +1,9 @@
 import type { Statement, Value } from './statements.ts';
 
-/** What a client has seen of one statement. A front end leaves out what it does not show. */
+/**
+ * The result of one statement as a client saw it. A front end omits the fields that it does not
+ * expose.
+ */
 export interface Seen {
   readonly rows?: readonly (readonly Value[])[];
   readonly changes?: number;
@@ -8,49 +11,53 @@ export interface Seen {
 }
 
 /**
- * - `done`: all statements have run.
- * - `failed`: they have run up to the first one that SQLite refuses, with this error.
- * - `lost`: none has left anything, and the open transaction is rolled back.
- * - `unknown`: the first ones have run, or none, or all. Then the open transaction was rolled back.
+ * The outcome of a group of statements:
+ * - `done`: all of them ran.
+ * - `failed`: they ran up to the first one that SQLite rejected, with the given error.
+ * - `lost`: none took effect, and the open transaction was rolled back.
+ * - `unknown`: some prefix of them ran, possibly none or all, and then the open transaction was
+ *   rolled back.
  */
 export type Outcome = 'done' | 'failed' | 'lost' | 'unknown';
 
-/** What a client was told about statements that have one outcome together. */
+/** The response that a client received for a group of statements that share one outcome. */
 export interface Told {
   readonly statements: readonly Statement[];
   readonly outcome: Outcome;
-  /** By statement. */
+  /** The results, indexed like `statements`. */
   readonly seen?: readonly (Seen | undefined)[];
   readonly error?: string;
-  /** A statement runs although the one before it has failed. */
+  /** Whether a statement runs even if the previous one failed. */
   readonly goesOn?: boolean;
-  /** The front end has rolled back the open transaction after the failure. */
+  /** Whether the front end rolled back the open transaction after the failure. */
   readonly rollsBack?: boolean;
-  /** To leave a transaction open counts as an error. */
+  /** If true, the front end reports an error when these statements leave a transaction open. */
   readonly mustCommit?: boolean;
 }
 
-/** Whether something was lost, or is in doubt. */
+/** Returns whether the statements were rolled back by the server or have an unknown outcome. */
 export function isBroken({ outcome }: Told): boolean {
   return outcome === 'lost' || outcome === 'unknown';
 }
 
-/** An error of a front end, with its meaning. */
+/** A front end's error, and the outcome that it implies. */
 export interface Failure {
   readonly outcome: Exclude<Outcome, 'done'>;
   readonly error: string;
 }
 
-/** The way of one client to a database. */
+/**
+ * One client's way of accessing a database, such as the wire protocol, HTTP or the command line.
+ */
 export interface FrontEnd {
-  /** Sends one request. `underWay` is called once when it has left. */
+  /** Sends one request, and calls `underWay` once when it is in flight. */
   send(statements: readonly Statement[], underWay: () => Promise<void>): Promise<Told[]>;
-  /** False: the next request begins a new session. */
+  /** If false, the next request starts a new session. */
   readonly hasSession: boolean;
   endSession(): Promise<void>;
 }
 
-/** The meaning of an error of dqlite's protocol, by docs/errors.md. */
+/** Classifies a dqlite protocol error according to docs/errors.md. */
 export function failureOfWire(code: number, message: string): Failure {
   const error = `${code} ${message}`;
   if (code === 10506) return { outcome: 'unknown', error };
@@ -60,7 +67,7 @@ export function failureOfWire(code: number, message: string): Failure {
 
 const lostOverHttp = /^(TRANSACTION_(LOST|TIMEOUT)|NO_LEADER|STREAM_|BATON_|RESPONSE_TOO_LARGE)/;
 
-/** The meaning of an error of libSQL's protocol or of plain HTTP, by docs/http.md. */
+/** Classifies a libSQL or plain HTTP error according to docs/http.md. */
 export function failureOfHttp({ code, message }: { code: string; message: string }): Failure {
   const error = `${code} ${message}`;
   if (code === 'OUTCOME_UNKNOWN') return { outcome: 'unknown', error };
@@ -68,7 +75,7 @@ export function failureOfHttp({ code, message }: { code: string; message: string
   return { outcome: isLost ? 'lost' : 'failed', error };
 }
 
-/** The statements as one text. */
+/** Joins the statements into one string. */
 export function textOf(statements: readonly Statement[]): string {
   return statements.map(({ sql }) => `${sql};\n`).join('');
 }

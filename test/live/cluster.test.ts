@@ -10,14 +10,17 @@ import { until } from '../support/until.ts';
 import { ask } from '../support/web-client.ts';
 
 t.setTimeout(600_000);
-// Both clusters mostly wait for timeouts.
+// Run both clusters concurrently, since they mostly wait for timeouts.
 t.jobs = 2;
 
 const { startTestCluster } = await packageModule('testing');
 const counter = 'CREATE TABLE t (n); INSERT INTO t VALUES (0); CREATE TABLE other (x)';
 const lineOf = (n: number) => `{"rows":[{"n":${n}}]}`;
 
-/** Opens the `EventSource` of Node.js. The returned function waits until the data of its events matches. */
+/**
+ * Opens a Node.js `EventSource`. The returned function waits until its event data matches a
+ * pattern.
+ */
 function eventSource(t: Test, url: string): (wanted: RegExp) => Promise<void> {
   const script = `const source = new EventSource(process.argv[1]);
     source.onmessage = source.onerror = ({ data }) => data && console.log(data);
@@ -69,7 +72,7 @@ t.test('three servers', async (t) => {
     const untilEvents = eventSource(t, `http://${leader.address}/app/changes`);
     await untilEvents(/cursor/);
     cluster.partition(leader);
-    // This write cannot be committed.
+    // The partitioned leader cannot commit this write, so no subscriber may see it.
     void ask(`http://${leader.address}/app`, { body: 'UPDATE t SET n = -1' }).catch(() => {});
     await until(
       () => cluster.servers.some((server) => server !== leader && server.isLeader),
@@ -79,7 +82,8 @@ t.test('three servers', async (t) => {
     for (const client of clients) if (client !== cutOff) await client.until(lineOf(n));
     t.equal(await cutOff.ending(), 'NO_LEADER');
     t.equal(cutOff.lines.at(-2), lineOf(before));
-    // The second error answers a reconnect, after which an EventSource must come back once more.
+    // Wait for two NO_LEADER errors. The second is the response to a reconnection attempt, and the
+    // EventSource must keep trying to reconnect even after such a response.
     await untilEvents(/NO_LEADER.*NO_LEADER/s);
     cluster.heal();
     await untilEvents(new RegExp(`"new":{"n":${n}}`));
@@ -133,7 +137,8 @@ t.test('three servers', async (t) => {
 t.test('servers in processes', async (t) => {
   const cluster = await TestCluster.of(t, 3, ['--standbys', '0']);
   const spare = await cluster.add();
-  // Only a spare that has had the log knows the other members. The leader demotes it again.
+  // Promote the spare temporarily, because it learns of the other members only by receiving the
+  // log. The leader will demote it again.
   await cluster.members.assign(BigInt(spare.id), 'standby', AbortSignal.timeout(60_000));
   await cluster.untilRoles({ voter: 3, spare: 1 });
   const leader = await cluster.leader();
@@ -154,7 +159,9 @@ t.test('servers in processes', async (t) => {
       await run('INSERT INTO other VALUES (1)');
       await other.until(lineOf(n));
     }
-    // A busy machine may make the follower ask the leader now and then. Three queries would take 30 runs.
+    // Each of the ten writes affects only one of the three live queries, so about 10 reruns are
+    // expected, versus 30 if every query reran each time. Accept fewer than 20, because a busy
+    // machine can cause a few extra ones.
     t.ok((await runs()) - before < 20);
     t.strictSame(watched.lines, [lineOf(0)]);
   });

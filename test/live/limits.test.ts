@@ -22,7 +22,7 @@ const untilMetric = (name: string, value: number) =>
   );
 const blobOf = (mebibytes: number) => `SELECT hex(zeroblob(${(mebibytes * MIB) / 2}))`;
 
-/** Subscribes, and never reads. */
+/** Subscribes, but never reads. */
 function stalled(t: Test, sql: string) {
   const sent = request(`${url}/live`, { method: 'POST', agent: false }).on('error', () => {});
   t.teardown(() => sent.destroy());
@@ -35,7 +35,8 @@ await ask(url, {
 });
 
 t.test('a flood of large queries waits its turn, within the memory for live queries', async (t) => {
-  // One of these takes the only slot for heavy runs, and never gives it back.
+  // Block the queue for expensive live queries. One of these two endless queries takes its only
+  // slot and never releases it, and the other waits.
   const endless = [1, 2].map((i) => stalled(t, `SELECT count(*) FROM generate_series(${i}, 1e15)`));
   await untilMetric('live_query_runs_total', 2);
   await untilMetric('live_queries_waiting', 1);

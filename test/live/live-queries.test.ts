@@ -139,7 +139,8 @@ t.test('a reader of patches that falls behind still ends up with the right rows'
       () => wanted,
     );
   slow.answer.pause();
-  // Results come back, and there are more patches than the server keeps.
+  // While the slow subscriber is paused, cycle through values so that earlier results recur, and
+  // make more changes than the server retains patches for.
   for (let i = 1; i < 30; i++) {
     await run('behind', `UPDATE t SET n = ${i % 3} WHERE id = ${i < 28 ? 1 : i - 26}`);
     await until(
@@ -198,7 +199,8 @@ t.test('a query runs again only for its own pages, and once for all its clients'
   const clients = await Promise.all([1, 2, 3, 4, 5].map(() => live(t, 'pages', sql)));
   const far = await live(t, 'pages', 'SELECT n FROM big WHERE id = 2000');
 
-  // The database grows, so page 1 changes.
+  // Grow the database by writing to another table. This changes page 1, which holds the database
+  // size, but must not make the live queries rerun.
   for (let i = 0; i < 5; i++) await run('pages', 'INSERT INTO other VALUES (zeroblob(9000))');
   await run('pages', 'UPDATE big SET n = 1 WHERE id = 2000');
   await far.until('{"rows":[{"n":1}]}');
@@ -249,7 +251,7 @@ t.test('after random writes, each query has the result that a read gives', async
     'SELECT max(id), count(*) FROM a',
     'SELECT k, a.n + b.n FROM b JOIN a ON id = k ORDER BY k',
     "SELECT rowid FROM f WHERE f MATCH 'w1' ORDER BY rowid",
-    // This one moves to an SQL thread.
+    // This query is slow enough to move to an SQL thread.
     `${numbers(100_000)} SELECT max(i) + (SELECT sum(n) FROM a) FROM n`,
   ];
   const id = () => 250 * random(13);
@@ -318,7 +320,8 @@ t.test('a reader that has stalled for --query-stall-timeout is dropped', ciOnly,
   const [answer] = await once(sent.end('SELECT hex(zeroblob(8000000))'), 'response');
   t.equal(answer.statusCode, 200, 'the subscription has begun');
   t.equal(await open(), 1);
-  // The limit also counts while the server makes the line from the rows, so it is lowered only when the line is complete.
+  // Lower the stall timeout only now that the result is ready, because it would also have applied
+  // while the server was formatting the rows.
   const limitTo = (body: string) =>
     ask(`${base}/api/settings/queryStallTimeout`, { method: 'PUT', body });
   t.teardown(() => limitTo('60s'));

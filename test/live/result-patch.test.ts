@@ -66,7 +66,8 @@ t.test('a patch turns any result into the next one, and is shorter than that', a
     { type: 'float', value: 0 },
     { type: 'blob', value: Buffer.from(']"\\') },
   ];
-  // The long value crosses the boundaries at which the scan pauses.
+  // Occasionally use a 90 kB value, which is long enough that the scan for row boundaries has to
+  // pause in the middle of it.
   const anyValue = () => (random(300) === 0 ? text('\\"]'.repeat(30_000)) : values[random(12)]);
   const anyRows = (most: number) =>
     Array.from({ length: random(most) }, () => row(random(5), anyValue()));

@@ -8,7 +8,10 @@ import { until } from '../support/until.ts';
 import { Data } from './data.ts';
 import { type Kind, type Member, MixedCluster } from './mixed-cluster.ts';
 
-/** The servers of each cluster. The first one starts the cluster; later servers of both kinds lead. */
+/**
+ * The kinds of the servers in each cluster under test. The first server bootstraps the cluster, and
+ * servers of both kinds become leader later.
+ */
 const layouts: readonly (readonly Kind[])[] = [
   ['C', 'C', 'dqlited'],
   ['dqlited', 'dqlited', 'C'],
@@ -18,12 +21,15 @@ const layouts: readonly (readonly Kind[])[] = [
   ['dqlited', 'dqlited', 'dqlited', 'C', 'C'],
 ];
 
-// These tests start many processes, which takes long on a busy machine.
+// These tests start many processes, which is slow on a busy machine.
 t.setTimeout(layouts.length * 300_000);
 
 const FIRST_PORT = 21900;
 const PORTS_PER_LAYOUT = 10;
-/** The servers keep fewer entries than this. A server that misses as many gets a snapshot. */
+/**
+ * The number of writes in a burst. This is more log entries than the servers retain, so a server
+ * that misses a burst needs a snapshot to catch up.
+ */
 const BURST = 100;
 
 for (const [i, layout] of layouts.entries()) {
@@ -51,7 +57,8 @@ const scenarios: readonly Scenario[] = [
     async run(t, cluster, data, [first = 'C', ...others]) {
       const leader = await cluster.add(first);
       await data.create();
-      // Later entries of the log do not hold these pages.
+      // Write pages that no later log entry contains, so that a joining server can get them only
+      // from a snapshot.
       await data.fill();
       await data.insert(BURST);
       await until(
@@ -108,7 +115,7 @@ const scenarios: readonly Scenario[] = [
     async run(t, cluster, data) {
       for (const leader of oneOfEachKind(cluster)) {
         for (const victim of oneOfEachKind(cluster, leader)) {
-          // This case does not test dqlited.
+          // Skip this combination, because it does not involve dqlited.
           if (leader.kind === 'C' && victim.kind === 'C') continue;
           await cluster.lead(leader);
           await victim.process.kill();
@@ -162,15 +169,15 @@ const scenarios: readonly Scenario[] = [
 ];
 
 /**
- * Makes a dqlited server the leader before a C server starts again. A leader of the C library sometimes waits 30 s before it
- * sends the snapshot.
+ * Makes a dqlited server the leader before a C server restarts, because a C leader sometimes waits
+ * 30 s before it sends the snapshot.
  */
 async function leadByDqlited(cluster: MixedCluster, victim: Member): Promise<void> {
   const leader = cluster.members.find(({ kind }) => kind === 'dqlited');
   if (victim.kind === 'C' && leader !== undefined) await cluster.lead(leader);
 }
 
-/** Starts `victim` again, after a check that the leader must send it a snapshot. */
+/** Restarts `victim`, after checking that the leader will have to send it a snapshot. */
 async function restartBehind(t: Test, cluster: MixedCluster, victim: Member): Promise<void> {
   const leader = await cluster.leader();
   const { lastIndex } = await inspectDataDirectory(victim.directory);
@@ -182,7 +189,7 @@ async function restartBehind(t: Test, cluster: MixedCluster, victim: Member): Pr
   await cluster.restart(victim);
 }
 
-/** The first member of each kind. @param except a member to leave out */
+/** Returns the first member of each kind, other than `except`. */
 function oneOfEachKind({ members }: MixedCluster, except?: Member): Member[] {
   const others = members.filter((member) => member !== except);
   return (['C', 'dqlited'] as const).flatMap(
@@ -190,7 +197,7 @@ function oneOfEachKind({ members }: MixedCluster, except?: Member): Member[] {
   );
 }
 
-/** The index of the first entry in the closed segments of a server. */
+/** Returns the index of the first entry in a server's closed segments. */
 async function firstEntry({ directory }: Member): Promise<number> {
   const names = (await readdir(directory)).filter((name) => /^\d{16}-\d{16}$/.test(name));
   return Math.min(...names.map((name) => Number(name.slice(0, 16))));

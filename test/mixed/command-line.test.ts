@@ -16,7 +16,8 @@ t.test(
     const servers = ['--servers', first.address];
 
     const database = await connect({ servers: [first.address], database: 'dumped' });
-    // After so many pages an old C server empties its write-ahead log, which `dump` cannot take.
+    // Write 5 MB, which is enough to make an old C server checkpoint its write-ahead log. This is
+    // needed because `dqlited dump` cannot handle a non-empty write-ahead log.
     await database.exec('CREATE TABLE t AS SELECT 7 AS x, zeroblob(5000000)');
     database.close();
     const file = join(await temporaryDirectory(t), 'dumped.db');

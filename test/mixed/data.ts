@@ -3,7 +3,7 @@ import { disagreements } from './images.ts';
 import type { MixedCluster } from './mixed-cluster.ts';
 
 const DATABASES = ['one', 'two', 'three'];
-/** How many rows `fill` writes more than the last time. Each row takes one page. */
+/** The number of additional rows that each call to `fill` writes. Each row takes one page. */
 const FILL_STEP = 20;
 
 /** Three databases with known contents. Row `id` holds a blob of `id % 1000` bytes. */
@@ -27,7 +27,7 @@ export class Data {
     }
   }
 
-  /** Inserts rows. Each row makes one entry of the log. */
+  /** Inserts rows, each in its own log entry. */
   async insert(rows: number): Promise<void> {
     for (let i = 0; i < rows; i++) {
       const id = ++this.#rows;
@@ -45,9 +45,10 @@ export class Data {
   }
 
   /**
-   * Writes two large transactions to the first database. The first inserts rows and makes an index, the second replaces all
-   * rows. Each call writes more than the last one, because of a bug in C 1.11: VACUUM does not shrink the file there, and
-   * after 1000 more pages the server can neither dump the database nor take a snapshot of it.
+   * Writes two large transactions to the first database. The first inserts rows and creates an
+   * index, and the second rewrites all rows. Each call writes more than the previous one, to work
+   * around a bug in C dqlite 1.11: VACUUM does not shrink the file, and after 1000 more pages the
+   * server can neither dump nor snapshot the database.
    */
   async fill(): Promise<void> {
     this.#filled = this.#widest += FILL_STEP;
@@ -59,7 +60,7 @@ export class Data {
     await this.#cluster.transaction('one', ['UPDATE f SET b = randomblob(3600)']);
   }
 
-  /** Deletes most rows of `fill` and runs VACUUM. Call `fill` afterwards. */
+  /** Deletes most of the rows that `fill` wrote, and runs VACUUM. Call `fill` afterwards. */
   async empty(): Promise<void> {
     await this.#cluster.exec('one', 'DELETE FROM f WHERE id % 10');
     await this.#cluster.exec('one', 'VACUUM');

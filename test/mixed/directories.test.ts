@@ -11,7 +11,7 @@ import { Data } from './data.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 import { startOn } from './start-on.ts';
 
-// These tests start many processes, which takes long on a busy machine.
+// These tests start many processes, which is slow on a busy machine.
 t.setTimeout(600_000);
 
 t.test('the daemon finishes a join that a go-dqlite application has begun', async (t) => {

@@ -9,7 +9,7 @@ import { type Member, MixedCluster } from './mixed-cluster.ts';
 t.setTimeout(300_000);
 
 const FIRST_PORT = 21880;
-/** High enough that a busy machine does not cause an election. */
+/** The configured network latency is high enough that a busy machine does not cause an election. */
 const LATENCY_MS = 200;
 
 t.test(

@@ -20,13 +20,14 @@ interface Image {
 
 const PAGE_BYTES = 4096;
 const PAGE_COUNT_OFFSET = 28;
-/** A C leader sends a lost snapshot again only after 30 s. */
+/** The deadline is this long because a C dqlite leader resends a lost snapshot only after 30 s. */
 const DEADLINE_MS = 45_000;
 const PAUSE_MS = 50;
 
 /**
- * Dumps a database from one server, and reads it with the `sqlite3` program, which also merges the write-ahead log that C
- * servers send. @returns the image, or the reason why the server has none yet
+ * Dumps a database from one server and reads it with `sqlite3`, which also checkpoints the
+ * write-ahead log that C servers send. Returns the image, or the reason why the server has none
+ * yet.
  */
 async function imageAt(address: string, database: string, query: string): Promise<Image | string> {
   const directory = await mkdtemp(join(tmpdir(), 'dqlited-image-'));
@@ -46,7 +47,9 @@ async function imageAt(address: string, database: string, query: string): Promis
   }
 }
 
-/** Runs `sqlite3`. @returns its output, which is an error message when a table does not exist yet */
+/**
+ * Runs `sqlite3` and returns its output, which is an error message if a table does not exist yet.
+ */
 async function outputOf(path: string, sql: string): Promise<string> {
   const { stdout, stderr } = await execute('sqlite3', [path, sql]).catch(
     (error: { stdout: string; stderr: string }) => error,
@@ -54,12 +57,15 @@ async function outputOf(path: string, sql: string): Promise<string> {
   return stdout + stderr;
 }
 
-/** Cuts the file at the size in its header. C 1.11 does not shrink a file after VACUUM, and leaves old pages at the end. */
+/**
+ * Truncates the file to the size in its header. C 1.11 does not shrink a file after VACUUM, and
+ * leaves stale pages at the end.
+ */
 function usedPages(bytes: Buffer): Buffer {
   return bytes.subarray(0, bytes.readUInt32BE(PAGE_COUNT_OFFSET) * PAGE_BYTES);
 }
 
-/** Writes the dump of a database to a file, and its write-ahead log next to it. @returns their sizes */
+/** Dumps a database to a file, with its write-ahead log next to it. Returns their sizes. */
 async function dumpTo(path: string, address: string, database: string): Promise<number[]> {
   const sizes: number[] = [];
   const signal = AbortSignal.timeout(DEADLINE_MS);
@@ -73,8 +79,9 @@ async function dumpTo(path: string, address: string, database: string): Promise<
 }
 
 /**
- * Waits until all servers hold the same bytes of a database, and the query has the expected result.
- * @returns the differences that are left after the deadline; an empty list when all is well
+ * Waits until all servers hold identical copies of a database, and the query returns the expected
+ * result.
+ * @returns the differences that remain at the deadline, if any
  */
 export async function disagreements(
   addresses: readonly string[],

@@ -3,11 +3,11 @@ import { cNodeMissing } from '../interop/c-node.ts';
 import { disagreements } from './images.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 
-// These tests start many processes, which takes long on a busy machine.
+// These tests start many processes, which is slow on a busy machine.
 t.setTimeout(180_000);
 
 const rows = 1000;
-/** Changes about a thousand pages. */
+/** Builds a statement that changes about a thousand pages. */
 const fill = (from: number): string =>
   `WITH RECURSIVE n(i) AS (SELECT ${from} UNION ALL SELECT i + 1 FROM n LIMIT ${rows}) INSERT INTO t SELECT i, randomblob(3500) FROM n`;
 
@@ -15,7 +15,8 @@ t.test(
   'a C server can join after a large transaction, and take part in the next ones',
   { skip: cNodeMissing() ?? false },
   async (t) => {
-    // No snapshot is due before the C server joins.
+    // Set a high snapshot threshold, so that the C server has to catch up from the log when it
+    // joins.
     const cluster = await MixedCluster.create(t, { firstPort: 22900, snapshotEvery: 100_000 });
     await cluster.add('dqlited');
     await cluster.add('dqlited');

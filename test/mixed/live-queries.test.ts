@@ -7,10 +7,14 @@ t.setTimeout(240_000);
 
 const lineOf = (n: number) => `{"rows":[{"n":${n}}]}`;
 
-/** More entries than a leader keeps behind its snapshot, and more bytes than it sends to a server that does not answer. */
+/**
+ * The number of writes that the follower misses. They add up to more log entries than a leader
+ * retains after a snapshot, and to more bytes than it sends to an unresponsive server, so the
+ * follower should need a snapshot.
+ */
 const MISSED_WRITES = 80;
 
-/** Server 1 leads, and a live query on server 2 has seen a write. */
+/** Sets up a cluster in which server 1 leads, and a live query on server 2 has seen a write. */
 async function followed(t, firstPort: number) {
   const cluster = await MixedCluster.create(t, { firstPort, latencyMs: 200 });
   await cluster.add('dqlited');
@@ -35,7 +39,8 @@ t.test('a live query sees a write that only a snapshot brings to its server', as
   const snapshots = () => metricOf(follower.address, 'dqlited_snapshots_received_total');
   const before = await snapshots();
   let n = 1;
-  // The sockets of a paused server hold some entries, so it may catch up without a snapshot.
+  // Repeat until the follower receives a snapshot. While it is paused, its socket buffers some
+  // entries, so it may be able to catch up without one.
   for (let round = 0; round < 10 && (await snapshots()) === before; round++) {
     process.kill(follower.process.processId, 'SIGSTOP');
     for (let i = 0; i < 2 * MISSED_WRITES; i++) {

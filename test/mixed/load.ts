@@ -5,10 +5,13 @@ import { ClientError } from '../../packages/client/src/errors.ts';
 import { connect, type Database } from '../../packages/client/src/index.ts';
 import { goProgram } from '../interop/tools.ts';
 
-/** The result of a load. */
+/** The result of a workload. */
 export interface LoadReport {
   readonly acknowledged: number;
-  /** Writes that a C server of 1.11 refused during a transfer of the leadership. The load repeated them. */
+  /**
+   * The number of writes that a C 1.11 server rejected during a leadership transfer, and that were
+   * retried.
+   */
   readonly repeated: number;
   /** Requests that failed. */
   readonly failed: readonly string[];
@@ -16,21 +19,21 @@ export interface LoadReport {
   readonly wrong: readonly string[];
 }
 
-/** A client that writes rows 1, 2, 3… into the table `load`, one after the other, and reads them back. */
+/** A client that writes rows 1, 2, 3… to the table `load` in sequence, and reads them back. */
 export interface Load {
   /** Stops after the current request. */
   stop(): Promise<LoadReport>;
-  /** Stops at once. */
+  /** Stops immediately. */
   kill(): void;
 }
 
 const PAUSE_MS = 5;
 const REQUEST_TIMEOUT_MS = 20_000;
 const READ_EVERY = 10;
-/** The error code with which a C server of 1.11 refuses writes during a transfer of the leadership. */
+/** The error code with which a C 1.11 server rejects writes during a leadership transfer. */
 const HANDING_OVER = 7;
 
-/** Starts a load that uses go-dqlite. Undefined where its program cannot be built. */
+/** Starts a workload that uses go-dqlite. Returns undefined if its program cannot be built. */
 export async function startGoLoad(
   database: string,
   addresses: readonly string[],
@@ -53,7 +56,7 @@ export async function startGoLoad(
   };
 }
 
-/** Starts a load that uses the client of this project. */
+/** Starts a workload that uses this project's client. */
 export async function startOwnLoad(database: string, servers: readonly string[]): Promise<Load> {
   const client = await connect({ servers, database, timeoutMs: REQUEST_TIMEOUT_MS });
   await client.exec('CREATE TABLE load (n INTEGER PRIMARY KEY, at TEXT)');
@@ -93,8 +96,9 @@ async function run(client: Database, stopping: AbortSignal): Promise<LoadReport>
 }
 
 /**
- * Writes a row. When the outcome is unknown the client leaves the decision to the application: here it repeats the write,
- * which does no harm. @returns how often a server of 1.11 refused the write
+ * Writes a row, and returns how many times a C dqlite 1.11 server rejected it. The client library
+ * does not retry a write with an unknown outcome, so this function does, which is safe because the
+ * write is idempotent.
  */
 async function write(client: Database, n: number): Promise<number> {
   const sql = 'INSERT INTO load (n, at) VALUES (?, ?) ON CONFLICT DO NOTHING';

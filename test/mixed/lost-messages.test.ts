@@ -6,9 +6,15 @@ import { MixedCluster } from './mixed-cluster.ts';
 
 t.setTimeout(300_000);
 
-/** A heartbeat every 150 ms, and a lease of 500 ms. */
+/**
+ * The servers derive their timing from this network latency: a heartbeat interval of 150 ms (1.5
+ * times the latency) and a leader lease of 500 ms (5 times).
+ */
 const LATENCY_MS = 100;
-/** A follower misses more heartbeats in this time than the leader sends in one burst. */
+/**
+ * How long each follower is down. It must be long enough that the leader cannot make up for all the
+ * heartbeats lost meanwhile with a single burst of extra heartbeats.
+ */
 const AWAY_MS = 5000;
 const BEYOND_LEASE_MS = 600;
 

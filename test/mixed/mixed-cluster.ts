@@ -25,27 +25,33 @@ export interface Member {
 }
 
 export interface MixedOptions {
-  /** Each server takes the next free port from here on. */
+  /** Each server takes the next free port, starting from this one. */
   readonly firstPort: number;
-  /** The number of entries between two snapshots. A server that misses more than this gets a snapshot. Default: 20. */
+  /**
+   * The number of log entries between snapshots, 20 by default. A server that misses more entries
+   * than this needs a snapshot to catch up.
+   */
   readonly snapshotEvery?: number;
-  /** The election timeout is fifteen times this latency. */
+  /** The network latency that the servers assume. Their election timeout is 15 times this value. */
   readonly latencyMs?: number;
   /** Puts server N into failure domain N - 1. Otherwise all servers are in domain 0. */
   readonly apart?: boolean;
-  /** More flags of `dqlited start`. */
+  /** Extra flags for `dqlited start`. */
   readonly flags?: readonly string[];
 }
 
-/** Gives an election timeout of 300 ms and a heartbeat of 30 ms. */
+/**
+ * The network latency that the servers assume by default. They derive from it an election timeout
+ * of 300 ms (15 times the latency) and a heartbeat interval of 30 ms (1.5 times).
+ */
 export const LATENCY_MS = 20;
 const DEADLINE_MS = 30_000;
 const ATTEMPT_MS = 5000;
 const PAUSE_MS = 30;
 
 /**
- * A cluster with C servers and dqlited servers, each in its own process. The test assigns the roles, since C servers do not
- * do it. Methods that ask the cluster for something repeat the request until it has happened.
+ * A cluster of C and dqlited servers, each in its own process. The test assigns the roles, since C
+ * servers do not. Methods that change the cluster retry until they succeed.
  */
 export class MixedCluster {
   readonly members: Member[] = [];
@@ -61,7 +67,9 @@ export class MixedCluster {
     this.#nextPort = options.firstPort;
   }
 
-  /** A cluster without servers. The end of the test removes its processes and files. */
+  /**
+   * Creates a cluster with no servers. Its processes and files are cleaned up when the test ends.
+   */
   static async create(t: Test, options: MixedOptions): Promise<MixedCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'dqlited-mixed-'));
     const cluster = new MixedCluster(directory, options);
@@ -73,7 +81,10 @@ export class MixedCluster {
     return cluster;
   }
 
-  /** Starts a server. The first one bootstraps the cluster; the others are added to it and get `role`. */
+  /**
+   * Starts a server. The first one bootstraps the cluster; the others are added to it and get
+   * `role`.
+   */
   async add(kind: Kind, role: Role = 'voter'): Promise<Member> {
     const first = this.members.length === 0;
     const member = await this.start(kind);
@@ -99,13 +110,16 @@ export class MixedCluster {
     return member;
   }
 
-  /** Starts a stopped server again on its directory, with the same program or with the other one. */
+  /**
+   * Restarts a stopped server on its existing directory, with either the same program or the other
+   * one.
+   */
   async restart(member: Member, kind = member.kind): Promise<void> {
     member.kind = kind;
     member.process = await startServer(this.#commandOf(member));
   }
 
-  /** Describes the servers that have ended by themselves. */
+  /** Describes the servers that have exited unexpectedly. */
   losses(): string[] {
     return this.members
       .filter(({ process }) => !process.running)
@@ -114,7 +128,7 @@ export class MixedCluster {
       });
   }
 
-  /** Gives a server a role, and waits until the configuration has it. */
+  /** Assigns a role to a server, and waits until the configuration reflects it. */
   async assign(member: Member, role: Role): Promise<void> {
     const hasRole = async () => (await this.roles()).get(member.id) === role;
     if (await hasRole()) return;
@@ -126,7 +140,7 @@ export class MixedCluster {
     });
   }
 
-  /** Removes a server from the cluster, and ends its process. */
+  /** Removes a server from the cluster, and kills its process. */
   async remove(member: Member): Promise<void> {
     await this.#until(`server ${member.id} is removed`, async () => {
       await this.#cluster().remove(member.id, AbortSignal.timeout(ATTEMPT_MS)).catch(ignoreRefusal);
@@ -136,7 +150,7 @@ export class MixedCluster {
     this.members.splice(this.members.indexOf(member), 1);
   }
 
-  /** The role of each member by its id, in the order of the configuration. */
+  /** Returns each member's role by id, in configuration order. */
   async roles(): Promise<Map<bigint, Role>> {
     let roles = new Map<bigint, Role>();
     await this.#until('the leader knows the members', async () => {
@@ -147,7 +161,7 @@ export class MixedCluster {
     return roles;
   }
 
-  /** The server that leads now. */
+  /** Returns the current leader. */
   async leader(): Promise<Member> {
     let found: Member | undefined;
     await this.#until('there is a leader', async () => {
@@ -159,7 +173,7 @@ export class MixedCluster {
     return found;
   }
 
-  /** Transfers the leadership to a server. */
+  /** Transfers leadership to a server. */
   async lead(member: Member): Promise<void> {
     await this.#until(`server ${member.id} leads`, async () => {
       if ((await this.leader()) === member) return true;
@@ -169,7 +183,7 @@ export class MixedCluster {
     });
   }
 
-  /** Runs a statement until it succeeds. The statement may be executed more than once. */
+  /** Retries a statement until it succeeds, so it may be executed more than once. */
   async exec(
     database: string,
     sql: string,
@@ -182,7 +196,7 @@ export class MixedCluster {
     });
   }
 
-  /** Runs statements in one transaction until it succeeds. The transaction may be executed more than once. */
+  /** Retries a transaction until it succeeds, so it may be executed more than once. */
   async transaction(database: string, statements: readonly string[]): Promise<void> {
     const client = this.#database(database);
     await this.#until(statements.join('; '), async () => {
@@ -196,7 +210,7 @@ export class MixedCluster {
     });
   }
 
-  /** Repeats a request until server `id` is a member. */
+  /** Retries a request until server `id` is a member. */
   async change(
     request: (cluster: Cluster, signal: AbortSignal) => Promise<void>,
     id: bigint,
@@ -221,7 +235,7 @@ export class MixedCluster {
     return new Cluster(running.map(({ address }) => address));
   }
 
-  /** Repeats `attempt` until it returns true. An error of the client counts as false. */
+  /** Retries `attempt` until it returns true. A client error counts as false. */
   async #until(goal: string, attempt: () => Promise<boolean>): Promise<void> {
     const deadline = performance.now() + DEADLINE_MS;
     let reason: unknown;

@@ -8,10 +8,10 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort, startServer } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(240_000);
 
-/** Enough writes that all servers have taken part in some. */
+/** Enough writes that every server takes part in replicating some of them. */
 const WRITES = 50;
 const C_ID = 3n;
 

@@ -14,12 +14,16 @@ import { type Kind, MixedCluster } from './mixed-cluster.ts';
 const execute = promisify(execFile);
 const page = readFileSync(join(import.meta.dirname, '../../docs/migration.md'), 'utf8');
 
-/** The address 10.0.0.N:9001 in the document is port FIRST_PORT + N of this machine. */
+/** The address 10.0.0.N:9001 in docs/migration.md maps to local port FIRST_PORT + N. */
 const FIRST_PORT = 21980;
-/** Gives an election timeout of 750 ms. The document names the leader, so a busy machine must not cause elections. */
+/**
+ * The servers' election timeout is 15 times this network latency, or 750 ms. It has to be that long
+ * because the migration guide assumes a particular leader, so a busy machine must not cause
+ * elections.
+ */
 const LATENCY_MS = 50;
 
-/** Executes the commands in docs/migration.md, on this machine. */
+/** Executes the commands in docs/migration.md on this machine. */
 export class Operator {
   readonly #directory: string;
   readonly #servers = new Map<number, ServerProcess>();
@@ -42,7 +46,10 @@ export class Operator {
     return operator;
   }
 
-  /** Finds addresses in the document, and translates them to this machine. @param pattern has them in its first group */
+  /**
+   * Finds addresses in docs/migration.md, and translates them to local ones.
+   * @param pattern a regular expression whose first group captures the comma-separated addresses
+   */
   addressesOf(pattern: string): string[] {
     return here(new RegExp(pattern).exec(page)?.[1] ?? '').split(',');
   }
@@ -55,8 +62,8 @@ export class Operator {
   }
 
   /**
-   * Describes a server of this kind that has crashed; undefined when there is none. In the document the servers 10.0.0.1 to
-   * 10.0.0.3 are C servers.
+   * Describes a crashed server of this kind, or returns undefined if there is none. In
+   * docs/migration.md, the C servers are the ones at 10.0.0.N with N below 10.
    */
   endedByItself(kind: Kind): string | undefined {
     const servers = [...this.#servers].filter(([number]) => number < 10 === (kind === 'C'));
@@ -64,7 +71,7 @@ export class Operator {
     return lost && `the ${kind} server at 10.0.0.${lost[0]} ${lost[1].ending}`;
   }
 
-  /** Kills all servers but those at 10.0.0.N, for the numbers N. */
+  /** Kills all servers except those at 10.0.0.N for each N in `numbers`. */
   async stopAllBut(numbers: readonly number[]): Promise<void> {
     for (const [number, server] of this.#servers) {
       if (numbers.includes(number)) continue;
@@ -73,14 +80,17 @@ export class Operator {
     }
   }
 
-  /** Checks that all running servers hold `rows` rows, each once, and the same bytes. @returns the differences */
+  /**
+   * Checks that all running servers have identical copies of the database, with `rows` distinct
+   * rows. Returns the discrepancies found.
+   */
   lost(database: string, rows: number): Promise<string[]> {
     const addresses = [...this.#servers.values()].map(({ address }) => address);
     const query = 'SELECT count(*), count(DISTINCT n) FROM load';
     return disagreements(addresses, database, query, `${rows}|${rows}`);
   }
 
-  /** Executes one line of the document. */
+  /** Executes one line of a code block in docs/migration.md. */
   async #execute(line: string): Promise<void> {
     const [command = '', comment = ''] = line.split('#').map((part) => part.trim());
     const [program = '', ...args] = command.split(/[ (,)]+/);
@@ -134,7 +144,10 @@ export class Operator {
     return { ...process.env, ...this.#environment };
   }
 
-  /** Waits until `cluster list` shows the roles that the comment names, such as "3 voters, 1 standby". */
+  /**
+   * Waits until `dqlited cluster list` shows the roles in `comment`, a shell comment from
+   * docs/migration.md such as "3 voters, 1 standby".
+   */
   async #untilListShows(comment: string): Promise<void> {
     let list = '';
     await until(
@@ -149,7 +162,7 @@ export class Operator {
   }
 }
 
-/** Translates the addresses of the document to this machine. */
+/** Translates the addresses used in docs/migration.md to local ones. */
 function here(line: string): string {
   return line.replace(/10\.0\.0\.(\d+):9001/g, (_, n) => `127.0.0.1:${FIRST_PORT + Number(n)}`);
 }

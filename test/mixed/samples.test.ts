@@ -13,7 +13,7 @@ import { disagreements } from './images.ts';
 import { LATENCY_MS } from './mixed-cluster.ts';
 import { startOn } from './start-on.ts';
 
-// These tests start many processes, which takes long on a busy machine.
+// These tests start many processes, which is slow on a busy machine.
 t.setTimeout(600_000);
 
 const fixtures = join(import.meta.dirname, '../fixtures/samples');
@@ -23,7 +23,9 @@ interface Sample {
   readonly archive: string;
   /** The directory and the port of each server. The first server has id 1. */
   readonly servers: readonly (readonly [directory: string, port: number])[];
-  /** The directory does not name its own server, so that `--id` and `--address` are needed. */
+  /**
+   * Whether the directory lacks its server's identity, so that `--id` and `--address` are required.
+   */
   readonly isAnonymous?: boolean;
   readonly content: readonly (readonly [database: string, query: string, rows: unknown])[];
   /** Databases that must not exist. */

@@ -23,7 +23,7 @@ const server = await authority.issue('server', true);
 const client = await authority.issue('client', false);
 const dial = dialWithTls(dialWithNode, client.texts);
 
-/** Starts an application with go-dqlite and `WithTLS`, which is a member of the cluster. */
+/** Starts a go-dqlite application that uses `WithTLS`, as a member of the cluster. */
 async function startApplication(t: Test, name: string, others: readonly string[]) {
   if (application.missing !== undefined) throw new Error(application.missing);
   const port = await lastingPort();
@@ -52,7 +52,7 @@ async function untilVoters(servers: readonly string[], count: number): Promise<v
   let seen = '';
   await until(
     async () => {
-      // Each question is a TLS handshake. Leave the processors to the members.
+      // Each poll costs a TLS handshake, so sleep to leave the CPUs to the members.
       await setTimeout(200);
       const { members } = await new Cluster(servers, dial).members(AbortSignal.timeout(20_000));
       seen = members.map(({ address, role }) => `${address} ${role}`).join();

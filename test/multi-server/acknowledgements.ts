@@ -1,17 +1,22 @@
-/** A write that was acknowledged. The times are those of `performance.now()`. */
+/** An acknowledged write, with times from `performance.now()`. */
 export interface Acknowledged {
   readonly value: number;
   readonly begunAt: number;
   readonly endedAt: number;
 }
 
-/** The writes of a load and their outcomes, in the order of the answers. `Load` and `GoLoad` fill it. */
+/**
+ * A workload's writes and their outcomes, in order of completion. `Load` and `GoLoad` fill it in.
+ */
 export class Acknowledgements {
   readonly acknowledged: Acknowledged[] = [];
-  /** Writes that ended with an error. They may have been executed or not. */
+  /** The writes that failed, which may or may not have been executed. */
   readonly failed: { readonly value: number; readonly error: Error }[] = [];
 
-  /** Waits for the first acknowledged write that begins, or ends, from now on. */
+  /**
+   * Waits for the first acknowledged write that began after this call or, if `which` is 'ends',
+   * that was acknowledged after it.
+   */
   async next(which: 'ends' | 'begins' = 'begins'): Promise<Acknowledged> {
     const from = performance.now();
     for (;;) {
@@ -32,7 +37,7 @@ export class Acknowledgements {
     while (this.acknowledged.length < wanted) await new Promise((go) => setTimeout(go, 1));
   }
 
-  /** The longest time without an acknowledgement between `from` and `to`. */
+  /** Returns the longest gap between acknowledgements from `from` to `to`. */
   longestPauseMs(from: number, to = performance.now()): number {
     const ends = this.acknowledged.map(({ endedAt }) => endedAt);
     const within = [from, ...ends.filter((at) => at >= from && at <= to), to].sort((a, b) => a - b);
@@ -42,8 +47,8 @@ export class Acknowledgements {
   }
 
   /**
-   * Compares the rows of the table with the writes. `lost`: acknowledged rows that are missing. `doubled`: rows that are there
-   * twice. `invented`: rows that no writer wrote.
+   * Compares the table's rows with the writes. `lost` lists acknowledged rows that are missing,
+   * `doubled` lists duplicates, and `invented` lists rows that were never written.
    */
   compare(rows: readonly number[]): { lost: number[]; doubled: number[]; invented: number[] } {
     const counts = new Map<number, number>();
@@ -57,5 +62,5 @@ export class Acknowledgements {
   }
 }
 
-/** The result of `compare` when every acknowledged row is there once. */
+/** The result of `compare` when every acknowledged row is present exactly once. */
 export const allWell = { lost: [], doubled: [], invented: [] };

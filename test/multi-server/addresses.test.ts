@@ -12,10 +12,10 @@ import { Listed, untilThreeVoters } from './listed.ts';
 import { Load } from './load.ts';
 import { namespacesMissing, SeparateHosts } from './namespaces.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(240_000);
 
-/** Enough writes that all servers have taken part in some. */
+/** Enough writes that every server takes part in replicating some of them. */
 const WRITES = 50;
 
 t.test('all servers get new addresses, one after another', ciOnly, async (t) => {
@@ -82,7 +82,9 @@ t.test(
 
 t.test('a copy of a data directory does not vote beside the original', ciOnly, async (t) => {
   const servers = await Listed.of(t, 3);
-  // Only a time limit tells the leader that the original is paused.
+  // This test pauses the server whose directory is copied, and the leader can detect that only
+  // through a timeout. Preload a module that forces frequent garbage collections, to check that the
+  // timeout's timer is not collected before it fires.
   servers.preload = join(import.meta.dirname, '../support/collect-often.mjs');
   await servers.startAll();
   const before = await untilThreeVoters(servers);
@@ -92,7 +94,9 @@ t.test('a copy of a data directory does not vote beside the original', ciOnly, a
   await cp(servers.directory(2), directory, { recursive: true, filter: isFile });
   await servers.start(2);
   await untilThreeVoters(servers);
-  // On a busy machine the original may answer as late as one that is paused.
+  // Pause the original server while its copy starts. The copy must not take its place merely
+  // because it is unresponsive, since on a busy machine a running server may respond just as
+  // slowly.
   const original = servers.processes[2]?.processId as number;
   process.kill(original, 'SIGSTOP');
   const flags = ['--cluster', servers.addresses.join()];

@@ -5,7 +5,7 @@ import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { dumpHash } from './dump-hash.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(480_000);
 
 t.test('a server that was down while all others were replaced catches up', ciOnly, async (t) => {

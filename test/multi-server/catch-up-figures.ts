@@ -1,8 +1,8 @@
 /**
- * Measures how a server catches up that was away while a part of a large database has changed. Run it by hand, on an idle machine.
- * These are the default settings:
+ * Measures how a server catches up after missing changes to part of a large database. Run it by
+ * hand on an idle machine. These are the default settings:
  *
- *   DATABASE_MB=500 CHANGED_PERCENT=1 npx tsx test/multi-server/catch-up-figures.ts
+ * `DATABASE_MB=500 CHANGED_PERCENT=1 npx tsx test/multi-server/catch-up-figures.ts`
  */
 import t from 'tap';
 import { connect } from '../../packages/client/src/database.ts';
@@ -21,12 +21,13 @@ t.test('a server catches up', { timeout: 900_000 }, async (t) => {
   const cluster = await TestCluster.of(t, 3, few);
   const database = await connect({ servers: cluster.addresses, database: 'app' });
   await database.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, data)');
-  // A row fills a page, and they come in groups of 1000.
+  // Each row fills a page. Rows are inserted in batches of 1000.
   const rows = Math.round((databaseMb * 1e6) / 4096);
   const insert =
     'INSERT INTO t (data) WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) SELECT randomblob(3900) FROM n';
   for (let row = 0; row < rows; row += 1000) await database.exec(insert);
-  // Until every server has a checkpoint with all rows.
+  // Write more entries than the snapshot threshold of 64, so that every server has a checkpoint
+  // with all rows.
   for (let i = 0; i < 70; i++) await database.exec('UPDATE t SET data = data WHERE id = 1');
   await cluster.untilApplied();
 

@@ -9,7 +9,8 @@ t.setTimeout(120_000);
 const databaseMb = 4;
 
 t.test('a server that was away gets the pages that it lacks, not the database', async (t) => {
-  // So the leader soon has no entries for a server that is away.
+  // Use low snapshot settings, so that the leader soon discards the log entries that a stopped
+  // server would need to catch up.
   const few = ['--snapshot-threshold', '32', '--snapshot-trailing', '32'];
   const cluster = await TestCluster.of(t, 3, few);
   const database = await connect({ servers: cluster.addresses, database: 'app' });
@@ -18,7 +19,7 @@ t.test('a server that was away gets the pages that it lacks, not the database', 
   const insert = 'INSERT INTO t (data) VALUES (randomblob(200000))';
   for (let i = 0; i < 5 * databaseMb; i++) await database.exec(insert);
   const update = 'UPDATE t SET data = randomblob(200000) WHERE id = 1';
-  // Until every server has a snapshot with all rows.
+  // Keep writing until every server has a snapshot with all rows.
   for (let i = 0; i < 40; i++) await database.exec(update);
   await cluster.untilApplied();
 

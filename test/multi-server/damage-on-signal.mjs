@@ -1,6 +1,7 @@
 import { isMainThread } from 'node:worker_threads';
 
-// Changes a byte in the memory of a server, as a broken memory chip would: in every page that holds the text "needle".
+// Simulates faulty RAM by changing a byte in every page of a server's memory that contains the text
+// "needle".
 if (isMainThread) {
   const blocks = [];
   const Original = globalThis.SharedArrayBuffer;

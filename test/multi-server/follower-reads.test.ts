@@ -4,7 +4,10 @@ import { type Node, TestCluster } from '../support/test-cluster.ts';
 
 interface Answer {
   readonly rows: unknown;
-  /** The header that names what the answer has seen. */
+  /**
+   * The `dqlited-seen` response header. A later request that passes this value sees everything that
+   * this request read or wrote.
+   */
   readonly seen: string | null;
 }
 
@@ -13,7 +16,7 @@ async function send({ address }: Node, sql: string, query = ''): Promise<Answer>
   return { rows: await response.json(), seen: response.headers.get('dqlited-seen') };
 }
 
-/** How many reads of the database a server has answered itself. */
+/** Returns the number of reads that a server has served locally. */
 async function readsOf({ address }: Node): Promise<number> {
   const metrics = await (await fetch(`http://${address}/metrics`)).text();
   return Number(
@@ -43,7 +46,8 @@ t.test('every server answers reads itself, and shows every write', async (t) => 
     );
     t.strictSame({ ...(await database.query(newest).first()) }, { v });
   }
-  // On a busy machine the leader answers some of the 20 reads.
+  // Each follower must have served most of its 20 reads locally. Allow for five that it forwards to
+  // the leader on a busy machine.
   for (const node of [follower, other]) t.ok((await readsOf(node)) >= 15, 'it has answered itself');
 
   const { seen } = await send(follower, 'INSERT INTO t VALUES (21)');

@@ -51,7 +51,8 @@ t.test(
       },
       () => 'both servers wait',
     );
-    // The third one answers. It has data, so the others found nothing even now.
+    // Start the third server, which still has its data. The two empty servers must not create a new
+    // cluster even though all three now respond.
     await servers.start(2);
     const [, , third = ''] = servers.addresses;
     const before = (await reportOf(third)).cluster;
@@ -91,7 +92,8 @@ t.test('servers of different clusters refuse each other, with the names of both'
   await second.kill();
   await rm(directory, { recursive: true });
 
-  // The same id and address, without --join: it founds a cluster of its own, and the first server still takes it for a member.
+  // Restart the wiped server with the same id and address but no --join. It creates a cluster of
+  // its own, while the first server still considers it a member.
   const other = await startDaemon({ id: 2, port, directory });
   t.teardown(() => other.kill());
   const names = await Promise.all(

@@ -9,12 +9,13 @@ import { Acknowledgements } from './acknowledgements.ts';
 
 const writer = goProgram(join(import.meta.dirname, 'go-writer'));
 
-/** Why `GoLoad` does not work here; undefined when it does. */
+/** The reason why `GoLoad` is unavailable, or undefined if it is available. */
 export const goLoadMissing = writer.missing;
 
 /**
- * Clients that insert rows with go-dqlite, as an application does. The driver repeats writes that a server refused, and
- * writes whose connection broke. Each row has its own key, so that a repeated write inserts no second row.
+ * Clients that insert rows with go-dqlite, as an application would. The driver retries writes that
+ * a server rejected or whose connection broke. Each row has a unique key, so a retry does not
+ * insert a duplicate.
  */
 export class GoLoad extends Acknowledgements {
   readonly #servers: readonly string[];
@@ -23,7 +24,10 @@ export class GoLoad extends Acknowledgements {
   readonly #ready: Promise<void>;
   readonly #ended: Promise<unknown>;
 
-  /** Creates the table and starts the clients. @param pauseMs the pause of a client between two rows */
+  /**
+   * Creates the table and starts the clients.
+   * @param pauseMs how long each client pauses between rows
+   */
   static async start(
     servers: readonly string[],
     { clients = 4, table = 'load', pauseMs = 0 } = {},

@@ -4,7 +4,10 @@ import { ELECTION_TIMEOUT_MS, type Node, TestCluster } from '../support/test-clu
 import { allWell } from './acknowledgements.ts';
 import { GoLoad, goLoadMissing } from './go-load.ts';
 
-/** How often the leader is killed. FAILOVER_ROUNDS=10 gives better figures. */
+/**
+ * The number of times that the leader is killed. FAILOVER_ROUNDS=10 gives more reliable
+ * measurements.
+ */
 const failoverRounds = numberSetting('FAILOVER_ROUNDS', 1);
 
 t.test('under load from go-dqlite', { skip: goLoadMissing ?? false }, async (t) => {
@@ -14,7 +17,7 @@ t.test('under load from go-dqlite', { skip: goLoadMissing ?? false }, async (t) 
     const load = await GoLoad.start(cluster.addresses, { table: 'rolling' });
     t.teardown(() => load.close());
     const from = performance.now();
-    // The leader is first. So the next leader, too, is restarted while it leads.
+    // Restart the leader first, so that its successor is also restarted while it is the leader.
     const leader = await cluster.leader();
     const others = cluster.nodes.filter((node) => node !== leader);
     for (const node of [leader, ...others] as Node[]) {

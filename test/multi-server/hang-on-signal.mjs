@@ -1,6 +1,6 @@
 import { isMainThread } from 'node:worker_threads';
 
-// Makes a server hang as a bug would: its main thread never ends this handler.
+// Simulates a bug that hangs the server: the main thread never returns from this handler.
 if (isMainThread) {
   process.on('SIGUSR2', () => {
     for (;;);

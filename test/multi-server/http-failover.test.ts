@@ -13,7 +13,7 @@ const cluster = await TestCluster.of(t, 3, [
 ]);
 const close = { type: 'close' };
 
-/** The leader, and the URL of a database on another server. */
+/** Returns the leader, and a database URL on a follower. */
 async function roles(database) {
   const leader = await cluster.leader();
   const follower = cluster.nodes.find((node) => node !== leader);
@@ -25,7 +25,10 @@ async function plain(url, body) {
   return { status: response.status, body: await response.json() };
 }
 
-/** Kills the leader while `request` waits there for the write lock. Resolves to its answer. */
+/**
+ * Kills the leader while `request` is waiting there for the write lock, and resolves to the
+ * response.
+ */
 async function killWhileWaiting({ leader, url }, request) {
   await new LibsqlStream(url).execute('BEGIN IMMEDIATE');
   const answer = request();
@@ -90,7 +93,7 @@ t.test(
       execute('INSERT INTO t (rowid) VALUES (6), (7)'),
     );
     await temporary.execute('CREATE TEMP TABLE t (v)');
-    // A stream that is silent for long expires.
+    // Send an empty request on each stream, so that neither expires for being idle.
     const keepAlive = () => Promise.all([set.send(), temporary.send()]);
     await cluster.members.transfer(0n, AbortSignal.timeout(60_000));
     await keepAlive();
@@ -148,7 +151,8 @@ t.test('a write after a PRAGMA is never stored twice, nor after "rolled back"', 
 t.test('a request of which a part is committed does not say that it was rolled back', async (t) => {
   const { leader, url } = await roles('partly');
   await plain(url, 'CREATE TABLE t (v)');
-  // The temporary table cannot move to the next leader, so the script cannot go on there.
+  // Kill the leader while each script is running this query. The scripts cannot continue on the
+  // next leader, because their temporary table is lost.
   const endless =
     'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
   const texts = [

@@ -5,7 +5,7 @@ import { Acknowledgements, allWell } from './acknowledgements.ts';
 
 t.setTimeout(240_000);
 
-/** Inserts numbered rows over HTTP, one after the other. */
+/** Inserts numbered rows over HTTP, one at a time. */
 class HttpLoad extends Acknowledgements {
   readonly #insert: (value: number) => Promise<{ readonly code?: string }>;
   readonly #done: Promise<void>;
@@ -81,7 +81,8 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
   await nested.send(execute('SAVEPOINT outside'), execute('SAVEPOINT inside'));
   const killedAt = performance.now();
   const killed = leader.process.kill();
-  // Only the outermost RELEASE commits, so this one cannot be in doubt.
+  // Of nested savepoints, only the outermost RELEASE commits. Releasing the inner one while the
+  // leader dies must therefore never be reported as having an unknown outcome.
   const released = await nested.execute('RELEASE inside');
   t.not(released.code, 'OUTCOME_UNKNOWN');
   await killed;
@@ -94,7 +95,8 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
     { code: 'TRANSACTION_LOST' },
     { code: 'TRANSACTION_LOST' },
   ]);
-  // Clients take a null baton for a new stream, where the next statement would commit on its own.
+  // The response must still carry a baton (the stream's continuation token). With a null baton, a
+  // client would open a new stream, where its next statement would autocommit.
   t.not(app.baton, null);
   t.match(await app.execute('INSERT INTO plain VALUES (-3)'), { code: 'TRANSACTION_LOST' });
   t.match(await app.send({ type: 'get_autocommit' }), [{ is_autocommit: false }]);

@@ -6,7 +6,8 @@ import { Listed, untilThreeVoters } from './listed.ts';
 
 t.setTimeout(240_000);
 
-// test/raft/timing.test.ts pins the times on a driven clock, and bench/failover.ts measures them.
+// This test does not check how long the failover takes. test/raft/timing.test.ts checks that on a
+// virtual clock, and bench/failover.ts measures it.
 t.test('with default settings and a witness, clients leave a leader that hangs', async (t) => {
   const servers = await Listed.of(t, 3);
   servers.ownFlags.set(2, ['--witness']);

@@ -14,7 +14,8 @@ t.test(
     const { term } = await cluster.status(leader);
     const hung = cluster.nodes.find((node) => node !== leader) as Node;
 
-    // The server has the whole log, so the leader tells it to take over.
+    // Wait until the target has the whole log, so that the leadership transfer sends it TimeoutNow
+    // (the request to start an election) right away.
     await cluster.untilApplied();
     process.kill(hung.process.processId, 'SIGSTOP');
     await t.rejects(cluster.members.transfer(BigInt(hung.id)), /transfer/);
@@ -23,7 +24,9 @@ t.test(
     await load.more(50);
     process.kill(hung.process.processId, 'SIGCONT');
 
-    // The order to take over is in the socket before these entries. Once the server has applied them, it has read the order.
+    // The leader sent the TimeoutNow request of the failed transfer before these entries, on the
+    // same connection. Once the resumed server has applied the entries, it must therefore also have
+    // read that request.
     const { lastIndex } = await cluster.status(leader);
     await until(
       async () => (await cluster.status(hung)).appliedIndex >= lastIndex,

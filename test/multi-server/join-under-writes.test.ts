@@ -4,7 +4,7 @@ import { askControl } from '../../src/operations/observe/control.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(300_000);
 
 const ROWS = 200;
@@ -32,7 +32,8 @@ t.test('a server that joins under heavy writes gets one snapshot, and then the l
   const joiner = await startDaemon({ directory: second, id: 2, flags: joining });
   t.teardown(() => joiner.kill());
   const statusOf = (directory: string) => askControl(directory, 'status', 30_000);
-  // The leader has to take snapshots while the new server catches up, also on a fast machine.
+  // Wait until the new server has applied another ROWS entries. That takes long enough for the
+  // leader to take snapshots in the meantime, even on a fast machine.
   const { commitIndex } = await statusOf(first);
   await until(
     async () => (await statusOf(second)).appliedIndex > commitIndex + ROWS,

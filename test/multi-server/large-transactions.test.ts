@@ -10,7 +10,8 @@ import { allWell } from './acknowledgements.ts';
 import { dumpHash } from './dump-hash.ts';
 import { Load } from './load.ts';
 
-// More rounds, another seed and a larger table: LARGE_ROUNDS=50 LARGE_SEED=7 LARGE_MEGABYTES=1000.
+// For more rounds, another seed and a larger table: LARGE_ROUNDS=50 LARGE_SEED=7
+// LARGE_MEGABYTES=1000.
 const rounds = numberSetting('LARGE_ROUNDS', { short: 1, full: 3 });
 const seed = numberSetting('LARGE_SEED', 1);
 const megabytes = numberSetting('LARGE_MEGABYTES', 24);
@@ -19,7 +20,7 @@ t.setTimeout(180_000 + rounds * (10_000 + 100 * megabytes));
 
 t.test('a transaction on a whole table happens or not when its leader is killed', async (t) => {
   const to = await temporaryDirectory(t);
-  // Less than the transaction changes.
+  // Give the servers less memory than the transaction modifies.
   const memory = ['--memory', '16MiB'];
   const backup = ['--backup-to', to, '--backup-interval', '200'];
   const cluster = await TestCluster.of(t, 3, [...memory, ...backup]);

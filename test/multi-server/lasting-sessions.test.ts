@@ -21,7 +21,10 @@ const family = `CREATE TABLE p (id INTEGER PRIMARY KEY); CREATE TABLE c (p REFER
 const rebuild = `BEGIN; CREATE TABLE np (id INTEGER PRIMARY KEY, x); INSERT INTO np SELECT id, 0 FROM p; DROP TABLE p;
   ALTER TABLE np RENAME TO p; COMMIT;`;
 
-/** What runs before and after the change of the leader, the error, and the rows of `c` at the end. */
+/**
+ * Each case has the SQL to run before and after the leader change, the expected error, and the
+ * final rows of `c`.
+ */
 const cases = {
   'a setting holds on the next leader': ['PRAGMA foreign_keys=OFF;', rebuild, undefined, '1,2'],
   'the last value of a setting holds': [
@@ -84,7 +87,9 @@ for (const [name, [before, after, error, rows]] of Object.entries(cases)) {
       await sql([ofScript], script()),
       error ? { code: 1, err: error } : { code: 0, err: /^$/ },
     );
-    // The first statement finds out that the leader has changed. The outcome of several in one text would be unknown.
+    // The client learns of the leader change only when its first statement fails. Send the
+    // statements separately, because a multi-statement string that failed in that way would have an
+    // unknown outcome.
     const ran = (async () => {
       for (const statement of after.split(/(?<=;)/)) await client.exec(statement);
     })();

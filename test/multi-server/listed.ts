@@ -6,16 +6,16 @@ import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort, launchServer, type ServerProcess } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 
-/** Servers that all get the same list, and nothing else that tells them apart but their address. */
+/** Servers that share one `--cluster` list, and differ only in their addresses. */
 export class Listed {
   readonly #t: Test;
   readonly #base: string;
   readonly #ports: number[];
   readonly #flags: readonly string[];
   readonly processes: (ServerProcess | undefined)[] = [];
-  /** A module that servers load first, from now on. */
+  /** A module to preload into servers that start from now on. */
   preload: string | undefined;
-  /** More flags for single servers. */
+  /** Extra flags for individual servers. */
   readonly ownFlags = new Map<number, readonly string[]>();
 
   static async of(t: Test, count: number, flags: readonly string[] = []): Promise<Listed> {
@@ -35,17 +35,20 @@ export class Listed {
     return this.#ports.map((port) => `127.0.0.1:${port}`);
   }
 
-  /** Starts servers at the same time. Resolves when all of them are in a cluster. */
+  /** Starts servers concurrently, and resolves once all of them are in a cluster. */
   async startAll(which = this.#ports.map((_, at) => at)): Promise<void> {
     await Promise.all(which.map((at) => this.start(at)));
   }
 
-  /** Resolves when the server is in a cluster. */
+  /** Starts a server, and resolves once it is in a cluster. */
   async start(at: number): Promise<void> {
     await this.launch(at);
   }
 
-  /** Starts a server that may have to wait for the others. Resolves as `start` does, and rejects when it is killed before. */
+  /**
+   * Starts a server that may have to wait for the others. Resolves like `start`, or rejects if the
+   * server is killed first.
+   */
   launch(at: number): Promise<void> {
     const cluster = ['--cluster', this.addresses.join(','), '--role-interval', '200'];
     const flags = [...cluster, ...this.#flags, ...(this.ownFlags.get(at) ?? [])];
@@ -65,20 +68,23 @@ export class Listed {
     this.processes[at] = undefined;
   }
 
-  /** The server gets another address, and keeps its data. The lists of the others keep the old address. */
+  /**
+   * Restarts a server at a new address with its existing data. The other servers' lists keep the
+   * old address.
+   */
   async move(at: number): Promise<void> {
     await this.kill(at);
     this.#ports[at] = await lastingPort();
     await this.start(at);
   }
 
-  /** All servers end, and get these ports. */
+  /** Kills all servers, and assigns them these ports. */
   async moveAll(ports: readonly number[]): Promise<void> {
     await Promise.all(this.#ports.map((_, at) => this.kill(at)));
     this.#ports.splice(0, this.#ports.length, ...ports);
   }
 
-  /** The server gets a new disk. */
+  /** Kills a server and wipes its disk. */
   async lose(at: number): Promise<void> {
     await this.kill(at);
     await rm(this.directory(at), { recursive: true });
@@ -89,7 +95,7 @@ export class Listed {
   }
 }
 
-/** Resolves when all members vote and follow the log. */
+/** Resolves once all members are voters and are following the log. */
 export async function untilThreeVoters(servers: Listed) {
   const cluster = new Cluster(servers.addresses);
   let found = await cluster.members(AbortSignal.timeout(30_000));

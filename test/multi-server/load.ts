@@ -3,8 +3,8 @@ import type { TlsOptions } from '../../packages/client/src/options.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 
 /**
- * Clients that insert numbered rows and remember the outcomes. The table has no unique index, so that a row that is written
- * twice is there twice.
+ * Clients that insert numbered rows and record the outcomes. The table has no unique index, so a
+ * write that is executed twice leaves a duplicate.
  */
 export class Load extends Acknowledgements {
   readonly #databases: Database[];
@@ -50,7 +50,7 @@ export class Load extends Acknowledgements {
   }
 
   close(): void {
-    // After a failed test nobody has called `stop`.
+    // Stop the clients here too, because a failed test does not call `stop`.
     this.#stopped = true;
     for (const database of this.#databases) database.close();
   }

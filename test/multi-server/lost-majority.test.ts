@@ -16,7 +16,8 @@ for (const survivor of ['leader', 'follower']) {
     const kept = cluster.nodes.find((node) => (node === leader) === (survivor === 'leader'));
     await Promise.all(cluster.nodes.map((node) => node !== kept && node.process.kill()));
     const url = `http://${kept?.address}/app?format=csv&max-staleness=10m`;
-    // The first read meets a leader that has not noticed the loss, if its lease has ended by then.
+    // Read twice, because the first read may reach a leader whose lease has expired but that has
+    // not yet noticed the loss of its quorum.
     for (const _ of [1, 2]) {
       const answer = await fetch(url, { method: 'POST', body: 'SELECT a FROM t' });
       t.match(await answer.text(), /^a\s+42\s*$/);

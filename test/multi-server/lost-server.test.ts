@@ -4,13 +4,13 @@ import { reportOf } from '../../src/admin/cluster.ts';
 import { until } from '../support/until.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(240_000);
 
-/** How long a client tries to write. */
+/** How long a client keeps trying to write. */
 const TRY_MS = 4000;
 
-/** The servers that run when the first server comes back without its data. */
+/** The servers that are running when the first server returns without its data. */
 const cases = {
   'while the others run': [1, 2],
   'while one of the others runs': [1],
@@ -33,7 +33,7 @@ for (const [when, running] of Object.entries(cases)) {
     const down = [1, 2].filter((at) => !(running as readonly number[]).includes(at));
     for (const at of down) await servers.kill(at);
     const returned = servers.launch(0);
-    // When the test fails before, nobody waits for it.
+    // Avoid an unhandled rejection if the test fails before it awaits this.
     returned.catch(() => {});
     if (down.length > 0) {
       await until(

@@ -10,7 +10,10 @@ import { LATENCY_MS } from '../support/test-cluster.ts';
 const program = join(import.meta.dirname, '../../bin/dqlited');
 const PORT = 9001;
 
-/** Tries to make a network namespace. @returns undefined, or the command that is not permitted */
+/**
+ * Tries to create a network namespace. Returns undefined on success, or the command that is not
+ * permitted.
+ */
 export function namespacesMissing(): string | undefined {
   const name = `dqlited-try-${process.pid}`;
   try {
@@ -26,7 +29,10 @@ export function namespacesMissing(): string | undefined {
   }
 }
 
-/** A server in its own network namespace. `ip` and `process` change when it gets another address. */
+/**
+ * A server in its own network namespace. `ip` and `process` change when it moves to another
+ * address.
+ */
 export interface Host {
   readonly number: number;
   ip: string;
@@ -36,12 +42,12 @@ export interface Host {
 }
 
 /**
- * Servers in network namespaces, connected by a bridge. A test can cut the network between the servers. Clients run in the
- * namespace of the test, and always reach all servers.
+ * Servers in network namespaces that are connected by a bridge, so that a test can partition them.
+ * Clients run in the test's namespace, and can always reach every server.
  */
 export class SeparateHosts {
   readonly hosts: Host[] = [];
-  /** Part of the names of the namespaces and links, so that tests can run side by side. */
+  /** Included in the namespace and link names, so that tests can run concurrently. */
   readonly #name = process.pid % 10_000;
   readonly #subnet = `10.${100 + (process.pid % 100)}.${Math.floor(process.pid / 100) % 250}`;
   readonly #base: string;
@@ -52,7 +58,7 @@ export class SeparateHosts {
     this.#flags = flags;
   }
 
-  /** Starts `count` servers, which found a cluster. */
+  /** Starts `count` servers, which form a new cluster. */
   static async start(t: Test, count: number, flags: readonly string[]): Promise<SeparateHosts> {
     const all = new SeparateHosts(await temporaryDirectory(t), flags);
     t.teardown(() => all.#remove());
@@ -66,7 +72,10 @@ export class SeparateHosts {
     return all;
   }
 
-  /** All servers end. Each host gets the address of the next one, and starts its server with the same command as before. */
+  /**
+   * Kills all servers, gives each host the next one's address, and restarts the servers with the
+   * same commands.
+   */
   async exchangeAddresses(): Promise<void> {
     const { hosts } = this;
     await Promise.all(hosts.map((host) => host.process.kill()));
@@ -89,12 +98,14 @@ export class SeparateHosts {
     return this.hosts.map(({ address }) => address);
   }
 
-  /** Cuts the network between `some` and the other hosts. Packets disappear, and connections stay open. */
+  /**
+   * Partitions `some` from the other hosts. Packets are dropped silently, so connections stay open.
+   */
   cut(some: readonly Host[]): void {
     this.#routes('add', some);
   }
 
-  /** Ends what `cut` did to the same hosts. */
+  /** Undoes `cut` for the same hosts. */
   heal(some: readonly Host[]): void {
     this.#routes('del', some);
   }
@@ -151,7 +162,7 @@ export class SeparateHosts {
     return join(this.#base, String(number));
   }
 
-  /** All servers get the same flags, but for the data directory. */
+  /** Starts a server. All servers get the same flags, except for the data directory. */
   #start(number: number, count: number): Promise<ServerProcess> {
     const list = Array.from({ length: count }, (_, at) => `${this.#subnet}.${at + 1}:${PORT}`);
     const args = [

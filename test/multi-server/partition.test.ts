@@ -31,7 +31,10 @@ t.test('a leader that is cut off, in a cluster of five', { skip }, async (t) => 
   await t.test('together with one follower, the same holds', ciOnly, (t) => partition(t, hosts, 1));
 });
 
-/** Cuts off the leader and `companions` followers, writes on both sides, repairs the network, and compares the data. */
+/**
+ * Isolates the leader and `companions` followers, writes on both sides, heals the partition, and
+ * compares the data.
+ */
 async function partition(t: Test, hosts: SeparateHosts, companions: number): Promise<void> {
   const leader = await leaderOf(hosts, hosts.addresses);
   const others = hosts.hosts.filter((host) => host !== leader);
@@ -63,7 +66,7 @@ async function partition(t: Test, hosts: SeparateHosts, companions: number): Pro
     () => 'the majority elects a leader',
   );
   const electedAfterMs = Math.round(performance.now() - cutAt);
-  // The old leader does not get these writes. It must not answer with an older value.
+  // The old leader does not receive these writes, and must not return a stale value.
   for (let value = first + 1; value < first + 30; value++) {
     await writeNewest(writer, value);
     readings.acknowledged = value;
@@ -99,12 +102,15 @@ async function partition(t: Test, hosts: SeparateHosts, companions: number): Pro
   t.equal(new Set(hashes).size, 1, 'all servers hold the same bytes');
 }
 
-/** The server says that it does not lead any more, or the client has noticed that it does not answer. */
+/**
+ * The error codes that leave a write's outcome unknown: either the server reports that it lost
+ * leadership, or the client notices that the server is unresponsive.
+ */
 const inDoubt: ReadonlySet<string> = new Set(['leadershipLost', 'connection']);
 
 /**
- * Writes the newest value. It repeats the write when the outcome is unknown: the client may still be connected to the old
- * leader, which loses the leadership before it can commit.
+ * Writes the latest value, retrying if the outcome is unknown. The client may still be connected to
+ * the old leader, which loses leadership before it can commit.
  */
 async function writeNewest(writer: Database, value: number): Promise<void> {
   for (;;) {
@@ -128,14 +134,14 @@ async function leaderOf(hosts: SeparateHosts, addresses: readonly string[]): Pro
   }
 }
 
-/** Reads the newest value from one server again and again, and records stale answers. */
+/** Continuously reads the latest value from one server, and records stale results. */
 function readConstantly(host: Host, acknowledged: number) {
   let stopped = false;
   let database: DatabaseConnection | undefined;
   const readings = {
     answers: 0,
     refusals: 0,
-    /** The newest value whose write was acknowledged. */
+    /** The latest value whose write was acknowledged. */
     acknowledged,
     stale: [] as { expected: number; read: number }[],
     stop: async () => {

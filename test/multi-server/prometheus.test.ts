@@ -13,7 +13,7 @@ import { until } from '../support/until.ts';
 const packaging = join(import.meta.dirname, '../../packaging');
 const { missing } = prometheusProgram('promtool');
 
-/** The expressions of all panels, with values for the variables of Grafana. */
+/** Returns the expressions of all panels, with Grafana's variables substituted. */
 function dashboardExpressions(): string[] {
   const dashboard = JSON.parse(readFileSync(join(packaging, 'grafana-dashboard.json'), 'utf8'));
   return dashboard.panels
@@ -23,7 +23,7 @@ function dashboardExpressions(): string[] {
     );
 }
 
-/** Names of metrics in the alert rules. */
+/** Returns the metric names that the alert rules use. */
 function alertMetrics(): string[] {
   const text = readFileSync(join(packaging, 'prometheus-alerts.yml'), 'utf8');
   const rules = parse(text).groups.flatMap(({ rules }: { rules: { expr: string }[] }) => rules);
@@ -41,7 +41,7 @@ t.test(
   'Prometheus finds a value for each expression of the dashboard and the alerts',
   { skip: missing ?? false },
   async (t) => {
-    // Only servers with an archive have the metrics of the archive.
+    // Only servers with an archive export the archive metrics.
     const cluster = await TestCluster.of(t, 3, ['--backup-to', await temporaryDirectory(t)]);
     const database = await connect({ servers: cluster.addresses, database: 'app' });
     t.teardown(() => database.close());
@@ -70,7 +70,7 @@ t.test(
     );
     t.teardown(() => prometheus.kill('SIGKILL'));
 
-    /** The values of an expression. None while Prometheus starts. */
+    /** Evaluates an expression. Returns no values while Prometheus is starting. */
     const valuesOf = async (expression: string): Promise<string[]> => {
       const url = `http://127.0.0.1:${port}/api/v1/query?query=${encodeURIComponent(expression)}`;
       const response = await fetch(url).catch(() => undefined);

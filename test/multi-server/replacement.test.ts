@@ -6,7 +6,7 @@ import { Load } from './load.ts';
 
 t.setTimeout(900_000);
 
-/** Six take half a minute. */
+/** Six rounds take half a minute. */
 const ROUNDS = numberSetting('REPLACEMENTS', { short: 3, full: 6 });
 
 t.test('servers that lose their disks one after another lose no acknowledged write', async (t) => {

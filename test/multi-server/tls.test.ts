@@ -18,7 +18,7 @@ const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 const dial = dialWithTls(dialWithNode, client.texts);
 
-/** Restarts all servers under load, one after the other, with these flags. */
+/** Performs a rolling restart under load with these flags. */
 async function restartAll(
   cluster: TestCluster,
   load: Load,
@@ -39,7 +39,9 @@ async function finish(t: Test, load: Load): Promise<void> {
 }
 
 t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
-  // An election begins 1.5 s after the last message. The statement takes 5 s, and runs on the main thread.
+  // Block the main thread for longer than the election timeout. With these flags, an election
+  // starts 1.5 s (15 times the network latency) after the leader's last message, and a statement
+  // runs on the main thread for up to 5 s.
   const times = ['--network-latency', '100', '--statement-timeout', '5000', '--sql-threads', '0'];
   const cluster = await TestCluster.of(t, 3, [...server.flags, ...times], dial);
   const servers = cluster.addresses;

@@ -1,8 +1,9 @@
 /**
- * Two servers and a witness with much data. Each of the three is killed under writes, the next when the last has caught up. Prints lost
- * writes, the longest time without a write, and the largest memory of the witness.
+ * Runs two servers and a witness with a large database. Each is killed in turn under write load,
+ * once the previous one has caught up. Prints the lost writes, the longest write stall, and the
+ * witness's peak memory.
  *
- *   node --import=tsx test/multi-server/witness-figures.ts [MIB=1024] [ROUNDS=10]
+ * `node --import=tsx test/multi-server/witness-figures.ts [MIB=1024] [ROUNDS=10]`
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,7 +35,7 @@ function start(at: number): Promise<ServerProcess> {
   return startDaemon({ id: 'generated', directory: directoryOf(at), port, flags });
 }
 
-/** The largest resident memory of the present process of the witness. */
+/** Returns the peak resident memory of the current witness process. */
 function witnessMegabytes(): number {
   const status = readFileSync(`/proc/${servers[WITNESS]?.processId}/status`, 'utf8');
   return Math.round((Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024) / 1e6);
@@ -78,7 +79,8 @@ for (let round = 0; round < rounds; round++) {
   for (const at of [0, 1, 2]) {
     if (at === WITNESS) memory.push(witnessMegabytes());
     await servers[at]?.kill();
-    // Answers that were on their way do not show that writes go on.
+    // Wait for 50 more writes. The first few responses may have been in flight before the kill, and
+    // do not prove that writes have resumed.
     await load.more(50);
     servers[at] = await start(at);
     await caughtUp(at);

@@ -11,7 +11,7 @@ import { allWell } from './acknowledgements.ts';
 import { Listed, untilThreeVoters } from './listed.ts';
 import { Load } from './load.ts';
 
-// On a busy machine this takes several times as long.
+// Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(400_000);
 
 const run = promisify(execFile);
@@ -25,7 +25,7 @@ async function started(t: Test) {
   const { members } = await untilThreeVoters(servers);
   const witness = servers.addresses[WITNESS] as string;
   const statusOf = (at: number) => askControl(servers.directory(at), 'status', 30_000);
-  /** The server that leads, when that is not the witness. */
+  /** Waits until a server other than the witness is the leader, and returns it. */
   const leader = async (): Promise<number> => {
     let at = WITNESS;
     await until(

@@ -16,7 +16,7 @@ const blockBytes = 4096;
 const [name, backend, path] = process.argv.slice(2);
 const separateSync = backend === 'separate sync';
 
-/** Opens a writer for `path`. The promises of `write` resolve to the addon's results. */
+/** Opens a writer for `path`. `write` returns a promise of the addon's result. */
 function openWriter(onResult = () => {}) {
   const completions = new Int32Array(addon.maxInFlight() * 2);
   const waiting = new Map();
@@ -60,7 +60,7 @@ function numberedBlocks() {
   }
 }
 
-/** The memory, the file descriptors and the threads of this process. */
+/** Returns this process's memory usage, file descriptor count and thread count. */
 function resources() {
   const { rss, external } = process.memoryUsage();
   return {
@@ -71,11 +71,14 @@ function resources() {
   };
 }
 
-/** The stress test fails when the process gains more than this. */
+/** The stress test fails if the process grows by more than this. */
 const allowedGrowth = { rssMiB: 32, externalMiB: 8, descriptors: 8, threads: 8 };
 
 const cases = {
-  /** JavaScript drops the memory of each write at once, and allocates other memory. */
+  /**
+   * Checks that a write's buffer stays valid until the write completes, even if JavaScript drops
+   * its reference immediately, collects garbage and allocates other memory.
+   */
   async collected() {
     const { write } = openWriter();
     const writes = [];
@@ -88,7 +91,7 @@ const cases = {
     return `${results.every((result) => result === blockBytes)} ${numberedBlocks()}`;
   },
 
-  /** `close` waits for the writes in flight and does not call back. */
+  /** `close` waits for the writes in flight, and does not invoke their callbacks. */
   async closed() {
     let called = 0;
     const { start, close, writer } = openWriter(() => called++);
@@ -114,7 +117,8 @@ const cases = {
       writer.writer.close();
     });
     for (let number = 1; number <= 8; number++) writer.start(block(number), 0);
-    // The disk may be busy with other tests. After the first callback the others have time to do harm.
+    // Wait as long as it takes for the first callback, since other tests may be keeping the disk
+    // busy. Then wait 50 ms more, in case a later callback uses the closed writer.
     while (results === 0) await new Promise((resolve) => setTimeout(resolve, 5));
     await new Promise((resolve) => setTimeout(resolve, 50));
     return results > 0;
@@ -158,7 +162,10 @@ const cases = {
     return (await caught).message;
   },
 
-  /** The process waits for its only write, prints the result, and ends although the writer is open. */
+  /**
+   * The process waits for its only write, prints the result, and exits even though the writer is
+   * open.
+   */
   async idle() {
     openWriter((result) => process.stdout.write(`${result}\n`)).start(block(1), 0);
   },
@@ -194,7 +201,7 @@ const cases = {
     return thrown.length === attempts.length;
   },
 
-  /** Writes many blocks and compares the memory of the process before and after. */
+  /** Writes many blocks, and compares the process's memory usage before and after. */
   async bounded() {
     const { write } = openWriter();
     const rounds = async (count) => {
@@ -212,7 +219,10 @@ const cases = {
     return grownMiB < 16 ? true : `grew by ${grownMiB} MiB`;
   },
 
-  /** Opens, uses and closes writers and threads for a long time. Checks the bytes in the file and the resources. */
+  /**
+   * Repeatedly opens, uses and closes writers and threads, and checks the file's content and the
+   * resource usage.
+   */
   async stress() {
     const seconds = Number(process.argv[5] ?? 2);
     const until = performance.now() + seconds * 1000;
@@ -240,7 +250,8 @@ const cases = {
       if (round % 10 === 1) {
         await cases.workers();
         counts.workers += 6;
-        // The addon frees collected memory in a later turn of the event loop.
+        // Collect several times, because the addon frees collected memory in a later turn of the
+        // event loop.
         for (let times = 0; times < 3; times++) {
           globalThis.gc();
           await new Promise((resolve) => setTimeout(resolve, 10));
@@ -248,7 +259,7 @@ const cases = {
         measured.push(resources());
       }
     }
-    // Skip the first quarter of the measurements: the process warms up.
+    // Skip the first quarter of the measurements as warm-up.
     const [early, late] = [measured[measured.length >> 2], measured.at(-1)];
     process.stderr.write(`${JSON.stringify({ counts, early, late })}\n`);
     const grew = Object.keys(late).filter((kind) => late[kind] > early[kind] + allowedGrowth[kind]);

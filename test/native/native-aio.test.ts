@@ -14,7 +14,9 @@ const backends = {
   thread: reason,
 };
 
-/** Runs one case of native-aio-child.mjs with a file of 1 MiB zeros. Resolves to its output. */
+/**
+ * Runs one case of native-aio-child.mjs on a zero-filled 1 MiB file, and resolves to its output.
+ */
 async function child(name: string, backend: string): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'dqlited-aio-'));
   const path = join(directory, 'file');
@@ -82,7 +84,8 @@ t.test(
     try {
       structuredClone(memory.buffer, { transfer: [memory.buffer as ArrayBuffer] });
     } catch {
-      // Newer versions of Node refuse the transfer. Node 20 copies the memory.
+      // Ignore the error that newer versions of Node.js throw for this transfer. Node.js 20 copies
+      // the memory instead. Either way, the buffer must stay usable.
     }
     t.equal(memory.length, 10_000, 'the memory is still there after a transfer');
   },

@@ -12,7 +12,10 @@ import { command } from './machine.ts';
 
 const root = join(import.meta.dirname, '../..');
 const composeFile = join(root, 'packaging/compose.yaml');
-/** How often the image is built. It takes minutes: Debian and npm packages are downloaded, and the addon is compiled. */
+/**
+ * Set IMAGE_BUILDS=1 to build the container image and test it. This is off by default, because the
+ * build takes minutes: it downloads Debian and npm packages and compiles the addon.
+ */
 const builds = numberSetting('IMAGE_BUILDS', 0);
 t.setTimeout(1_200_000);
 
@@ -69,7 +72,7 @@ t.test(
   },
 );
 
-/** @throws an Error that says why a tool is missing */
+/** @throws Error with the reason if the tool is missing */
 function present<T extends { readonly missing?: string | true | undefined }>(tool: T) {
   if (tool.missing !== undefined) throw new Error(String(tool.missing));
   return tool as Exclude<T, { readonly missing: string | true }>;
@@ -77,7 +80,7 @@ function present<T extends { readonly missing?: string | true | undefined }>(too
 
 type Podman = (...args: string[]) => Promise<string>;
 
-/** Without a registry, and without rights that containers do not have here. */
+/** Build without a registry, and without the privileges that are unavailable inside a container. */
 const building = [
   '--network',
   'host',
@@ -88,7 +91,7 @@ const building = [
   'docker',
 ];
 
-/** Podman with its settings and all images in `folder`. */
+/** Returns a Podman that keeps its settings and all images in the given directory. */
 async function podmanIn(folder: string): Promise<Podman> {
   const storage = `[storage]\ndriver = "overlay"\ngraphroot = "${folder}/images"\nrunroot = "${folder}/run"\n`;
   await writeFile(join(folder, 'storage.conf'), storage);
@@ -114,7 +117,10 @@ function variables(folder: string): string[] {
   ];
 }
 
-/** Makes the image localhost/base, which stands for those of Node.js and Rust: Debian with Node.js, npm and a C compiler. */
+/**
+ * Builds the image localhost/base, a stand-in for the Node.js and Rust images: Debian with Node.js,
+ * npm and a C compiler.
+ */
 async function baseImage(
   podman: Podman,
   folder: string,
@@ -129,7 +135,7 @@ async function baseImage(
   await copyFile(node, join(context, 'node'));
   const npm = dirname(dirname(await realpath((await command('which', 'npm')).trim())));
   await cp(npm, join(context, 'npm'), { recursive: true });
-  // Downloads may go through a proxy, whose CA only this machine knows.
+  // Downloads may go through a proxy whose CA only this machine trusts.
   await copyFile('/etc/ssl/certs/ca-certificates.crt', join(context, 'ca.crt'));
   const steps = `FROM localhost/debian
 COPY node /usr/local/bin/node
@@ -144,7 +150,10 @@ ENV PATH=/opt/rust/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
   await podman('build', ...building, '--tag', 'localhost/base', context);
 }
 
-/** Starts what docker-compose talks to, in a network of its own. @returns the path of its socket */
+/**
+ * Starts the container engine for docker-compose in its own network namespace, and returns its
+ * socket path.
+ */
 async function startEngine(t: Test, folder: string): Promise<string> {
   const network = `dqlited-engine-${process.pid}`;
   await command('ip', 'netns', 'add', network);
@@ -152,7 +161,7 @@ async function startEngine(t: Test, folder: string): Promise<string> {
   await command('ip', '-n', network, 'link', 'set', 'lo', 'up');
   const socket = join(folder, 'podman.sock');
   const service = ['podman', 'system', 'service', '--time', '0', `unix://${socket}`];
-  // `ip netns exec` would hide the control groups.
+  // Use nsenter, because `ip netns exec` would hide the cgroups.
   const args = [`--net=/run/netns/${network}`, 'env', ...variables(folder), ...service];
   const engine = spawn('nsenter', args, { stdio: 'ignore' });
   t.teardown(async () => {

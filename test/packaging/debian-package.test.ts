@@ -5,7 +5,7 @@ import { ciOnly } from '../support/settings.ts';
 import { buildPackage, debianTree } from './debian.ts';
 import { command, Machine } from './machine.ts';
 
-/** Debian is downloaded, and a package of 50 MB is built twice. */
+/** This test downloads Debian and builds a 50 MB package twice. */
 t.setTimeout(900_000);
 
 const debian = ciOnly.skip ? { missing: ciOnly.skip } : await debianTree();
@@ -17,7 +17,7 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
     buildPackage(join(folder, 'srv'), '--version', version);
   await build('1.0.0');
   await build('1.0.1');
-  // The copy takes no space where the file system can share blocks.
+  // The copy takes no space if the file system supports reflinks.
   await command('cp', '--archive', '--reflink=auto', `${debian.path}/.`, folder);
   const machine = await Machine.start(t, folder);
   const run = async (line: string): Promise<string> => (await machine.run(line)).output.trim();

@@ -3,17 +3,17 @@ import { join } from 'node:path';
 import { nodeRelease } from '../interop/tools.ts';
 import { command } from './machine.ts';
 
-/** The oldest release of Debian that still gets corrections. */
+/** The oldest Debian release that still receives updates. */
 const release = 'bookworm';
 const root = join(import.meta.dirname, '../..');
-/** Git ignores this folder. */
+/** Git ignores this directory. */
 const cache = join(import.meta.dirname, '../interop/bin');
 
-/** A fresh installation of Debian with systemd, or why there is none. */
+/** A fresh Debian installation with systemd, or the reason why none is available. */
 export type DebianTree =
   { readonly path: string; readonly missing?: undefined } | { readonly missing: string };
 
-/** Installs Debian into a folder, which later tests use again. Nobody may change the files in it. */
+/** Installs Debian into a directory that later tests reuse, so its files must not be modified. */
 export async function debianTree(): Promise<DebianTree> {
   if (process.getuid?.() !== 0) return { missing: 'containers need root' };
   const path = join(cache, `debian-${release}`);
@@ -28,7 +28,7 @@ export async function debianTree(): Promise<DebianTree> {
     return { path };
   } catch (error) {
     await rm(unfinished, { recursive: true, force: true });
-    // Another test may have been faster.
+    // Another test may have finished the installation first.
     if (await stat(path).catch(() => undefined)) return { path };
     return {
       missing: `apt install debootstrap systemd-container: ${(error as Error).message.split('\n')[0]}`,
@@ -36,9 +36,9 @@ export async function debianTree(): Promise<DebianTree> {
   }
 }
 
-/** Builds the Debian package in the folder `out`. @returns its path */
+/** Builds the Debian package in the directory `out`, and returns its path. */
 export function buildPackage(out: string, ...options: readonly string[]): Promise<string> {
-  // The script would download the same release once more.
+  // Pass the cached Node.js release, or the script would download it again.
   const node = nodeRelease('26.15.0');
   const release = node.missing === undefined ? ['--node', node.command] : [];
   return command(join(root, 'scripts/deb.mjs'), '--out', out, ...release, ...options);

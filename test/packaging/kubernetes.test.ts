@@ -11,7 +11,7 @@ import { until } from '../support/until.ts';
 import { command } from './machine.ts';
 
 const file = join(import.meta.dirname, '../../packaging/kubernetes.yaml');
-/** The first run downloads the programs of Kubernetes. */
+/** The first run downloads the Kubernetes binaries. */
 t.setTimeout(300_000);
 
 const kubernetes = ciOnly.skip
@@ -24,7 +24,7 @@ t.test(
   async (t) => {
     if (kubernetes.missing !== undefined) return;
     const kubectl = await startKubernetes(t, kubernetes.command);
-    // Kubernetes then warns of everything that its strictest rules for security do not allow.
+    // Make Kubernetes warn about anything that violates its strictest security profile.
     await kubectl('label', 'namespace', 'default', 'pod-security.kubernetes.io/warn=restricted');
 
     const report = await kubectl('apply', '--validate=strict', '--filename', file);
@@ -37,7 +37,10 @@ t.test(
   },
 );
 
-/** Starts an API server with its database. @returns a function that runs kubectl, and returns its output */
+/**
+ * Starts an API server and its database. Returns a function that runs kubectl and returns its
+ * output.
+ */
 async function startKubernetes(t: Test, programs: string) {
   const folder = await temporaryDirectory(t);
   const start = (program: string, options: Readonly<Record<string, string>>): void => {
@@ -69,7 +72,7 @@ async function startKubernetes(t: Test, programs: string) {
     'service-cluster-ip-range': '10.96.0.0/16',
   });
   const login = ['--server', server, '--token', 'token', '--insecure-skip-tls-verify'];
-  // Warnings go to stderr.
+  // Merge stderr into the output, because kubectl prints its warnings there.
   const kubectl = (...args: string[]): Promise<string> =>
     command('sh', '-c', 'exec "$0" "$@" 2>&1', join(programs, 'kubectl'), ...login, ...args);
   const isReady = () =>

@@ -8,20 +8,20 @@ import { until } from '../support/until.ts';
 const execute = promisify(execFile);
 const options = { maxBuffer: 2 ** 26 };
 
-/** How a command has ended, and what it has written to stdout and stderr. */
+/** A command's exit code, and its combined stdout and stderr. */
 export interface Ended {
   readonly code: number;
   readonly output: string;
 }
 
-/** Runs a program of this machine. Rejects when it fails. @returns its output */
+/** Runs a program on the host and returns its output. Rejects if it fails. */
 export async function command(program: string, ...args: string[]): Promise<string> {
   return (await execute(...outside(program, args), options)).stdout;
 }
 
 /**
- * Runs a command in a new control group, in each hierarchy of this machine. In a common group one systemd would end the services
- * of another.
+ * A shell script that runs a command in a new cgroup in each of the host's cgroup hierarchies. If
+ * containers shared a cgroup, the systemd of one would stop the services of another.
  */
 const inOwnGroup = `for top in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
   [ -e $top/cgroup.procs ] || continue
@@ -29,12 +29,18 @@ const inOwnGroup = `for top in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgr
 done
 exec "$0" "$@"`;
 
-/** A Debian with systemd, which runs in a container. Its changes to the files are gone when it stops. */
+/**
+ * A Debian system with systemd that runs in a container. Its file changes are discarded when it
+ * stops.
+ */
 export class Machine {
   readonly #container: ChildProcess;
   #init = '';
 
-  /** Starts the system in the folder `tree`. `network`: the network namespace that it gets, instead of the one of this machine. */
+  /**
+   * Boots the system whose root file system is the directory `tree`. If `network` is given, the
+   * system uses that network namespace instead of the host's.
+   */
   static async start(t: Test, tree: string, network?: string): Promise<Machine> {
     const machine = new Machine(tree, network);
     t.teardown(() => machine.stop());
@@ -58,7 +64,7 @@ export class Machine {
     this.#container = spawn('sh', ['-c', inOwnGroup, ...boot], { stdio: 'ignore' });
   }
 
-  /** Runs a command line as root, in the folder /srv. */
+  /** Runs a command line as root, in the directory /srv. */
   async run(line: string): Promise<Ended> {
     const variables = ['PATH=/usr/sbin:/usr/bin:/sbin:/bin', 'DEBIAN_FRONTEND=noninteractive'];
     const shell = ['env', '-i', ...variables, 'sh', '-c', `cd /srv; exec 2>&1; ${line}`];
@@ -69,11 +75,11 @@ export class Machine {
     );
   }
 
-  /** Stops it as a power cut does. */
+  /** Stops the machine as a power cut would. */
   async stop(): Promise<void> {
     if (this.#container.exitCode !== null || this.#container.signalCode !== null) return;
     const ended = once(this.#container, 'exit');
-    // With its first process all others of the container end, and then the container.
+    // Killing the init process terminates the container's other processes, and then the container.
     if (this.#init === '') this.#container.kill();
     else process.kill(Number(this.#init), 'SIGKILL');
     await ended;

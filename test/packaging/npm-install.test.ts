@@ -1,4 +1,6 @@
-/** Installs in each way that docs/install.md names, with the real npm, outside of the checkout. */
+/**
+ * Tests every installation method in docs/install.md, with the real npm and outside the checkout.
+ */
 
 import { execFile } from 'node:child_process';
 import {
@@ -39,13 +41,16 @@ const withoutCargo = path.filter((folder) => !existsSync(join(folder, 'cargo')))
 const withCargo = `${cargoWithCrates()}:${path.join(':')}`;
 const needsCargo = { ...slow, skip: cargo === undefined && 'cargo is not installed' };
 
-/** io_uring, unless this machine forbids it or the checkout has no addon. */
+/**
+ * The expected disk backend. It is io_uring, unless this machine forbids that or the checkout has
+ * no addon.
+ */
 const { backend: bestDisk, disk } = openDisk();
 disk.close?.();
 
 t.test('one script makes the files of a release in a fresh clone', slow, async (t) => {
   await commitWorkingFiles();
-  // The addon of the checkout saves a run of cargo. The tests for git URLs build their own.
+  // Reuse the checkout's addon to avoid running cargo. The tests for git URLs build their own.
   for (const name of readdirSync(join(root, 'native-aio')).filter((one) => one.endsWith('.node'))) {
     cpSync(join(root, 'native-aio', name), join(source, 'native-aio', name));
   }
@@ -89,7 +94,7 @@ t.test('the notes with their servers', slow, async (t) => {
     SERVERS: addresses.join(),
     PATH: `${app}/node_modules/.bin:${withoutCargo}`,
   };
-  // The servers are in the process group of their parent, and end with it.
+  // The servers are in their parent's process group, and are killed with it.
   const args = ['-C', app, 'setsid', process.execPath, 'servers.js'];
   const ready = addresses[0];
   const started = launchServer({ command: 'env', args, port: 0, ready, environment });
@@ -136,12 +141,13 @@ t.test('a git URL, globally, first without cargo', needsCargo, async (t) => {
     diskReason: `the addon for io_uring is not built: install cargo, run "node ${builder}", and start the server again`,
   });
 
-  // npm runs that command, too, when it installs a tarball without an addon.
+  // The `diskReason` above tells the user to run the addon's build script. `npm rebuild` runs that
+  // same script, as npm also does when it installs a tarball that has no addon.
   await run(base, ['npm', 'rebuild', '--global', '--prefix', prefix, 'dqlited'], withCargo);
   t.match(await serves(t, join(prefix, 'bin/dqlited')), { disk: bestDisk });
 });
 
-/** Makes a repository of the files of this checkout, with the changes that are not committed yet. */
+/** Creates a repository from this checkout's files, including uncommitted changes. */
 async function commitWorkingFiles() {
   const list = ['git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];
   for (const name of (await run(root, list)).stdout.split('\0').filter(Boolean)) {
@@ -154,7 +160,10 @@ async function commitWorkingFiles() {
   }
 }
 
-/** A folder with the real cargo, which finds the crates that the checkout has compiled. So only the addon itself is compiled again. */
+/**
+ * Returns a directory with a cargo wrapper that reuses the checkout's compiled crates, so that only
+ * the addon itself is recompiled.
+ */
 function cargoWithCrates() {
   const tools = folder('tools');
   const target = join(root, 'native-aio/target');
@@ -192,7 +201,10 @@ function copyOfExample(name) {
   return copy;
 }
 
-/** The program starts a server that writes, reads and shows its console. Returns the status of that server. */
+/**
+ * Checks that the program starts a server that writes, reads and serves its console. Returns that
+ * server's status.
+ */
 async function serves(t, command) {
   const directory = mkdtempSync(join(base, 'data-'));
   const server = await startDaemon({ command, directory });

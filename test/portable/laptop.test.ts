@@ -13,7 +13,10 @@ t.setTimeout(300_000);
 
 const root = join(import.meta.dirname, '../..');
 
-/** The command line that runs Node.js without /proc, without the addon, and without any other program, such as flock. */
+/**
+ * Returns a command line that runs Node.js without /proc, the addon, or any other program such as
+ * flock.
+ */
 function onLaptop(args) {
   const script = 'mount -t tmpfs none /proc && NATIVE_AIO=off PATH=/nowhere exec "$@"';
   const namespace = ['--map-root-user', '--mount'];

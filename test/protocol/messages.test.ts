@@ -25,7 +25,10 @@ interface Message {
   readonly schema?: number;
 }
 
-/** All tables, with the same simple type, so that one loop can test all of them. */
+/**
+ * All message tables (the definitions of the wire messages) with their codecs, cast to one simple
+ * type so that a single loop can test them.
+ */
 const tables = {
   requests: { codec: requests as unknown as Codec<Message>, table: requestTable },
   responses: { codec: responses as unknown as Codec<Message>, table: responseTable },
@@ -47,7 +50,7 @@ function schemaOf(message: Message, schemas: readonly number[]): number {
   return message.schema ?? schemas[0] ?? 0;
 }
 
-/** Calls `run` with random messages: `times` messages for each row of each table. */
+/** Calls `run` with `times` random messages for each row of each table. */
 function each(
   run: (codec: Codec<Message>, type: number, schema: number, message: Message) => void,
   random: Random,

@@ -21,7 +21,7 @@ function hex(...words: string[]): Buffer {
 
 const fixtures = join(import.meta.dirname, '../fixtures/raft');
 
-/** The recorded connections between C servers. */
+/** Returns the recorded connections between C servers. */
 function recordings(): { title: string; bytes: Buffer }[] {
   return ['head', 'v111', 'truncate-head'].flatMap((directory) =>
     readdirSync(join(fixtures, directory)).map((file) => ({
@@ -31,7 +31,7 @@ function recordings(): { title: string; bytes: Buffer }[] {
   );
 }
 
-/** Removes the first word and the request CONNECT, as a server does. */
+/** Strips the handshake word and the CONNECT request, as a server does. */
 function peerBytes(bytes: Buffer): Buffer {
   const framer = new Framer();
   framer.push(bytes);
@@ -41,8 +41,9 @@ function peerBytes(bytes: Buffer): Buffer {
 }
 
 /**
- * Changes a message of a C server into what dqlited writes. C servers leave random bytes after the type of an entry, at
- * the end of a header and in the padding of a configuration. Version 1.11 also leaves out the last word of its answers.
+ * Normalizes a C server's message to what dqlited writes. C servers leave uninitialized bytes after
+ * an entry's type, at the end of a header, and in a configuration's padding. Version 1.11 also
+ * omits the last word of its responses.
  */
 function asWeWriteIt(raw: Buffer, message: WirePeerMessage, headerBytes: number): Buffer {
   const bytes = Buffer.from(raw);

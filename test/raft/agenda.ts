@@ -7,7 +7,7 @@ export class Agenda {
     return this.#now;
   }
 
-  /** Runs `run` after `delayMs`. Jobs for the same time run in the order in which they were added. */
+  /** Runs `run` after `delayMs`. Jobs that are due at the same time run in insertion order. */
   later(delayMs: number, run: () => void): void {
     const job = { at: this.#now + delayMs, run };
     let low = 0;

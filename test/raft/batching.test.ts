@@ -1,11 +1,14 @@
 import t from 'tap';
 import { ScriptedCluster } from './scripted-cluster.ts';
 
-/** Server 1 leads. It has just committed an entry, for which the followers answered in the order of their numbers. */
+/**
+ * Sets up a cluster in which server 1 leads and has just committed an entry, which the followers
+ * acknowledged in id order.
+ */
 function clusterOf(servers: string) {
   const cluster = new ScriptedCluster();
   const run = (...lines: string[]): string => cluster.runLines(...lines);
-  /** The servers that get an AppendEntries during a command, once for each message. */
+  /** Runs a command, and returns the recipient of each AppendEntries that it sends. */
   const receivers = (line: string): number[] =>
     Array.from(run(line).matchAll(/send (\d) <- appendEntries /g), ([, id]) => Number(id));
   run(`add-nodes ${servers}`, 'campaign 1', 'stabilize', 'advance 10', 'propose 1 a', 'stabilize');
@@ -52,7 +55,8 @@ t.test('entries that always wait are no stall as long as others are committed', 
   const { run, receivers } = clusterOf(three);
   run('propose 1 b');
   for (let ms = 1; ms < 10; ms++) {
-    // The answer of server 2 is on its way while the next entry comes.
+    // Propose the next entry before server 2's response arrives, so that an uncommitted entry is
+    // always pending.
     run('write 1', 'deliver to=2', 'write 2', 'propose 1 c', 'deliver to=1');
     t.same(receivers('advance 1'), [], `after ${ms} ms`);
   }
@@ -88,10 +92,12 @@ t.test('a handover does not wait for the next batch', async (t) => {
 
 t.test('when the leader dies, the quick follower does not wait for the late one', async (t) => {
   const { run } = clusterOf('3 batchIntervalMs=10 electionTimeoutMs=1000');
-  // Server 2 becomes the late follower. Its turn is first, because it has the lower id.
+  // Make server 2 the follower to which the leader sends only delayed batches, so that its log is
+  // behind. After the leader's crash it still campaigns first, because it has the lower id.
   run('advance 10', 'propose 1 b', 'stabilize 1 3', 'stabilize', 'propose 1 c', 'stabilize');
   run('crash 1', 'disconnected 2 1', 'disconnected 3 1');
-  // The turn of server 3 would begin after 1100 ms.
+  // Server 3 must be the leader after 1099 ms. That shows that it did not wait for its own election
+  // timer, which is staggered after server 2's and would fire at 1100 ms.
   t.match(run('live 1099', 'status'), /3: leader/);
 });
 

@@ -4,20 +4,20 @@ import type { Entry, Instant } from '../../src/raft/types.ts';
 import type { TestServer } from './cluster.ts';
 
 /**
- * Checks after each step that a cluster still has the properties in figure 3 of the Raft paper, and that reads are
- * linearizable. Throws if not.
+ * Checks after each step that a cluster satisfies the properties in figure 3 of the Raft paper, and
+ * that reads are linearizable. Throws on a violation.
  */
 export class Checkers {
   /** The leader of each term. */
   readonly #leaders = new Map<number, TestServer['id']>();
-  /** The content of each entry, and the term of the entry before it, by index and term. */
+  /** The content of each entry and the term of its predecessor, keyed by index and term. */
   readonly #entries = new Map<string, string>();
   /** The term and the content of the committed entry at each index. */
   readonly #committed: string[] = [];
   #acknowledged = 0;
   #reads = 0;
 
-  /** The newest entry whose client knows that it is committed. */
+  /** The index of the last entry that was acknowledged to its client. */
   get acknowledged(): number {
     return this.#acknowledged;
   }
@@ -27,7 +27,10 @@ export class Checkers {
     return { committed, leaders: this.#leaders.size, reads: this.#reads };
   }
 
-  /** "Log Matching: if two logs contain an entry with the same index and term, then the logs are identical". */
+  /**
+   * "Log Matching: if two logs contain an entry with the same index and term, then the logs are
+   * identical".
+   */
   stepped(on: TestServer, { persist }: Effects): void {
     for (const entry of persist?.append ?? []) {
       const before = on.log[entry.index - 1 - (on.log[0]?.index ?? 0)];
@@ -52,7 +55,10 @@ export class Checkers {
     }
   }
 
-  /** "Election Safety" and "Leader Completeness". C servers also need an address of its own for each member. */
+  /**
+   * "Election Safety" and "Leader Completeness". C servers also require each member to have a
+   * distinct address.
+   */
   transition(on: TestServer, { configuration, state, term }: Transition): void {
     const addresses = new Set(configuration.servers.map(({ address }) => address));
     assert(addresses.size === configuration.servers.length, 'no two members have one address');
@@ -70,13 +76,19 @@ export class Checkers {
     }
   }
 
-  /** Checks a read at `index`: it must see every entry that was acknowledged before the read began. */
+  /**
+   * Checks a read that saw the log up to `index`: it must include every entry that was acknowledged
+   * before the read began.
+   */
   read(acknowledgedBefore: number, index: number): void {
     this.#reads++;
     assert(index >= acknowledgedBefore, `a read at ${index} misses ${acknowledgedBefore}`);
   }
 
-  /** Checks a read from a leader with a lease: the leader must have applied every acknowledged entry. */
+  /**
+   * Checks a read from a leader with a lease: the leader must have applied every acknowledged
+   * entry.
+   */
   lease(server: TestServer, now: Instant): void {
     if (server.raft === undefined || now >= server.raft.leaseUntil) return;
     this.#reads++;

@@ -23,21 +23,26 @@ import type {
   Vote,
 } from '../../src/raft/types.ts';
 
-/** Convert numbers to the types of src/base/ids.ts. */
+/** Helpers that convert numbers to the types in src/base/ids.ts. */
 export const id = (value: number | bigint) => BigInt(value) as ServerId;
 export const index = (value: number) => value as Index;
 export const term = (value: number) => value as Term;
 export const instant = (value: number) => value as Instant;
 
-/** The state machine of a test server. It only counts entries; `Checkers` compares their content. */
+/**
+ * The state machine of a test server. It only counts entries; `Checkers` compares their content.
+ */
 export interface MachineState {
-  /** The last applied entry. */
+  /** The index of the last applied entry. */
   readonly index: number;
-  /** How many commands were applied. */
+  /** The number of applied commands. */
   readonly commands: number;
 }
 
-/** A snapshot that holds its state as an object, without bytes. `released` says how often it was released. */
+/**
+ * A snapshot that holds its state as an object instead of bytes. `released` counts how often it was
+ * released.
+ */
 export class TestSnapshotData implements SnapshotData {
   readonly sizeBytes = 8;
   readonly state: MachineState;
@@ -54,20 +59,20 @@ export class TestSnapshotData implements SnapshotData {
   }
 }
 
-/** What a server still has after a crash. */
+/** The state that survives a crash. */
 export interface TestDisk {
   vote: Vote;
   snapshot: { meta: SnapshotMeta; state: MachineState } | undefined;
   entries: Entry[];
 }
 
-/** A message that was sent and has not arrived. */
+/** A message in flight. */
 export interface Envelope {
   readonly from: TestServer;
   readonly outbound: Outbound;
 }
 
-/** Gets the effects of a server that concern other servers or the checkers. */
+/** Receives the effects of a server that concern other servers or the checkers. */
 export interface Surroundings {
   send(from: TestServer, outbound: Outbound): void;
   shipSnapshot(from: TestServer, ship: NonNullable<Effects['shipSnapshot']>): void;
@@ -77,7 +82,10 @@ export interface Surroundings {
   stepped(on: TestServer, event: Event, effects: Effects): void;
 }
 
-/** A Raft server with a simulated disk. Writes wait until `finishWrite`, and are lost when the server crashes before. */
+/**
+ * A Raft server with a simulated disk. Writes stay pending until `finishWrite`, and are lost if the
+ * server crashes first.
+ */
 export class TestServer {
   readonly id: ServerId;
   readonly address: string;
@@ -85,12 +93,15 @@ export class TestServer {
   readonly disk: TestDisk;
   readonly #options: RaftOptions;
   readonly #around: Surroundings;
-  /** How often the server was started. Jobs of an earlier run must be ignored. */
+  /**
+   * The number of times that the server has started. Scheduled callbacks compare it with its value
+   * when they were scheduled, so that those from before a restart are ignored.
+   */
   run = 0;
   raft: Raft | undefined;
-  /** Writes that are not on the disk yet. */
+  /** The writes that are not yet durable. */
   writes: Persist[] = [];
-  /** A copy of the log that Raft has in memory. */
+  /** A copy of Raft's in-memory log. */
   log: Entry[] = [];
   machine: MachineState = { index: 0, commands: 0 };
   snapshotJob: { meta: SnapshotMeta; state: MachineState } | undefined;
@@ -106,7 +117,10 @@ export class TestServer {
     this.disk = { vote, snapshot: undefined, entries };
   }
 
-  /** @param remembered options for this run only */
+  /**
+   * Starts the server from the state on its disk.
+   * @param remembered Raft options that apply only until the next restart
+   */
   start(now: Instant, seed: number, remembered: Partial<RaftOptions> = {}): void {
     assert(this.raft === undefined, 'is down');
     this.run++;
@@ -117,7 +131,9 @@ export class TestServer {
     this.raft = new Raft({ ...this.#options, ...remembered }, start, seededRandom(seed));
   }
 
-  /** Stops the server. The first `survive` waiting writes reach the disk, and the others are lost. */
+  /**
+   * Crashes the server. The first `survive` pending writes reach the disk, and the rest are lost.
+   */
   crash(survive: number): void {
     for (const write of this.writes.slice(0, survive)) this.#store(write);
     this.writes = [];
@@ -150,7 +166,7 @@ export class TestServer {
     if (effects.transition !== undefined) this.#around.transition(this, effects.transition);
   }
 
-  /** Completes the oldest waiting write. Returns false if there is none. */
+  /** Completes the oldest pending write. Returns false if there is none. */
   finishWrite(now: Instant): boolean {
     const write = this.writes.shift();
     if (write === undefined || this.raft === undefined) return false;
@@ -160,7 +176,10 @@ export class TestServer {
     return true;
   }
 
-  /** Reads at most `count` entries from the disk, when the result is called. That returns how many there are. */
+  /**
+   * Starts a simulated read of up to `count` log entries from disk. Calling the returned function
+   * completes the read, and returns the number of entries found.
+   */
   startRead({ from, to }: EntriesWanted, count: number): (now: Instant) => number {
     const { run } = this;
     return (now) => {
@@ -172,7 +191,7 @@ export class TestServer {
     };
   }
 
-  /** Completes the waiting snapshot, or lets it fail. Returns false if there is none. */
+  /** Completes or fails the pending snapshot. Returns false if there is none. */
   finishSnapshot(now: Instant, fails = false): boolean {
     const job = this.snapshotJob;
     if (job === undefined || this.raft === undefined) return false;
@@ -224,7 +243,7 @@ function stateOf(snapshot: Snapshot): MachineState {
   return snapshot.data.state;
 }
 
-/** A command for tests: a text, padded to whole words. */
+/** Builds a test command from a string, padded to whole words. */
 export function commandOf(text: string): Buffer {
   const bytes = Buffer.from(text);
   const padded = Buffer.alloc(Math.max(8, Math.ceil(bytes.length / 8) * 8), ' ');
@@ -232,7 +251,9 @@ export function commandOf(text: string): Buffer {
   return padded;
 }
 
-/** A configuration with the given ids and roles. Server 1 has the address `s1`, and so on. */
+/**
+ * Builds a configuration with the given ids and roles. Server 1 has the address `s1`, and so on.
+ */
 export function members(roles: Readonly<Record<number, Role>>): Configuration {
   return {
     servers: Object.entries(roles).map(([key, role]) => ({
@@ -248,7 +269,7 @@ function bootstrapEntry(configuration: Configuration): Entry {
   return { index: index(1), term: term(1), type: 'change', data };
 }
 
-/** Options for tests: the election timeout is 1000 ms, and the heartbeat interval 100 ms. */
+/** Returns test options, with an election timeout of 1000 ms and a heartbeat interval of 100 ms. */
 export function testOptions(server: ServerId, given: Partial<RaftOptions> = {}): RaftOptions {
   return raftOptions({ id: server, electionTimeoutMs: 1000, ...given });
 }

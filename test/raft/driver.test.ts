@@ -11,7 +11,7 @@ import type { Role, Snapshot, SnapshotMeta } from '../../src/raft/types.ts';
 import { commandOf, id, index, members, TestSnapshotData, term, testOptions } from './cluster.ts';
 import { messageOf } from './script-options.ts';
 
-/** A driver whose ports only record the calls. Time passes only when the test changes `now`. */
+/** A driver whose ports only record their calls. Time advances only when the test changes `now`. */
 class Bench {
   readonly events: string[] = [];
   readonly sent: Outbound[] = [];
@@ -94,7 +94,10 @@ class Bench {
     return data;
   }
 
-  /** Completes the oldest write, or lets it fail with `error`. Resolves when the driver has handled this. */
+  /**
+   * Completes the oldest write, or fails it with `error`. Resolves once the driver has handled the
+   * result.
+   */
   async finish(error?: Error): Promise<void> {
     const next = this.writes.shift();
     if (error === undefined) next?.resolve();
@@ -232,7 +235,8 @@ t.test('TimeoutNow is sent when all earlier proposals are committed', async (t) 
   await answers(2);
   while (bench.writes.length > 0) await bench.finish();
   propose(bench, leadership, 1);
-  // Both proposals wait for the disk of the leader. The followers have the first one, so it is committed.
+  // Make a second proposal, and have the followers acknowledge only the first (entry 3). That
+  // commits the first, even though both are still waiting for the leader's own disk.
   propose(bench, leadership, 2);
   await answers(3);
   bench.events.length = 0;
@@ -261,7 +265,7 @@ async function elected(bench: Bench): Promise<Term> {
   return term(2);
 }
 
-/** Server `from` acknowledges all entries up to `last`. */
+/** Has server `from` acknowledge all entries up to `last`. */
 async function answer(bench: Bench, inTerm: Term, last: number, from: number): Promise<void> {
   const fields = { term: `${inTerm}`, last: `${last}`, round: '1' };
   const message = messageOf('appendEntriesResult', fields);
@@ -277,7 +281,8 @@ t.test('a leader hears of the next leader before that one commits its entries', 
   propose(bench, leadership, 1);
   while (bench.writes.length > 0) await bench.finish();
   bench.events.length = 0;
-  // Server 2 has the entry, has won an election, and has committed the entry.
+  // Simulate a message from server 2, which has received the proposed entry, won the next election,
+  // and committed the entry.
   const place = { prevIndex: index(3), prevTerm: leadership, leaderCommit: index(3) };
   const rest = { entries: [], round: 1, hasShortLease: false, timeoutStep: 0 };
   const message = { kind: 'appendEntries', term: term(leadership + 1), ...place, ...rest } as const;
@@ -293,7 +298,8 @@ t.test('an idle leader does nothing until its next heartbeat', async (t) => {
   t.equal(live().length, 1);
   const electedAt = bench.now;
   bench.events.length = 0;
-  // The timer that was set as a candidate still fires, but has no effect.
+  // Fire timers until the first heartbeat is due, 100 ms after the election. The timer that was set
+  // as a candidate fires too, but must have no effect.
   while (bench.now < electedAt + 100) {
     const [timer] = live();
     bench.now = timer?.at ?? Number.POSITIVE_INFINITY;
@@ -360,7 +366,7 @@ t.test('a received snapshot is released when the disk and the state machine have
   t.match(bench.sent[0]?.message, { kind: 'appendEntriesResult', rejected: 0, lastIndex: 9 });
 });
 
-/** The driver receives a snapshot of server 2. */
+/** Delivers a snapshot from server 2 to the driver. */
 async function received(_t: Test, bench: Bench): Promise<TestSnapshotData> {
   const data = new TestSnapshotData({ index: 9, commands: 0 });
   const meta: SnapshotMeta = {

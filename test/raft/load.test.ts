@@ -16,8 +16,10 @@ interface Outcome {
 }
 
 /**
- * Starts a server whose checkpoint ends with the entry `early`, if there is one.
- * @param found the snapshots that the store finds, one for each attempt
+ * Loads a server's state from a fake store.
+ * @param early the index of the last entry in the checkpoint, which the store offers before it has
+ * loaded the log, or undefined if there is no checkpoint
+ * @param found the index of the snapshot that the store finds in each load attempt
  */
 async function start(
   early: number | undefined,

@@ -4,14 +4,18 @@ import type { Directive } from '../support/datadriven.ts';
 import { ScriptedCluster } from './scripted-cluster.ts';
 
 /*
- * Each of these tests quotes the sentence that it checks. The quotes are from Ongaro and Ousterhout, "In Search of an Understandable Consensus
- * Algorithm (Extended Version)", 2014, and from Ongaro's dissertation "Consensus: Bridging Theory and Practice", 2014.
+ * Each of these tests quotes the sentence that it checks. The quotes are from Ongaro and
+ * Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014, and
+ * from Ongaro's dissertation "Consensus: Bridging Theory and Practice", 2014.
  */
 
 class Cluster {
   readonly #script = new ScriptedCluster();
 
-  /** Runs commands of the scripts in test/raft/interaction. Returns the output of the last one. */
+  /**
+   * Runs commands in the script language of test/raft/interaction, and returns the last one's
+   * output.
+   */
   run(...lines: string[]): string {
     let answer = '';
     for (const line of lines) answer = this.#script.run(directive(line));
@@ -30,7 +34,10 @@ function directive(line: string): Directive {
   };
 }
 
-/** A cluster of three voters. Server 1 is the leader in term 2, and its barrier is entry 2. All servers know this. */
+/**
+ * Returns a cluster of three voters, all of which know that server 1 is the leader in term 2. Entry
+ * 2 is the barrier, the no-op entry with which the leader began its term.
+ */
 function led(): Cluster {
   const cluster = new Cluster();
   cluster.run('add-nodes 3', 'campaign 1', 'stabilize', 'advance 100', 'stabilize');
@@ -46,14 +53,15 @@ const kinds: Record<PeerMessage['kind'], string> = {
   timeoutNow: 'term=3 last=2 lastTerm=2',
 };
 
-// §5.1: "If one server's current term is smaller than the other's, then it updates its current term to the
-// larger value. If a candidate or leader discovers that its term is out of date, it immediately reverts to
-// follower state."
+// §5.1: "If one server's current term is smaller than the other's, then it updates its current term
+// to the larger value. If a candidate or leader discovers that its term is out of date, it
+// immediately reverts to follower state."
 t.test('every message with a higher term raises the term, and makes a leader a follower', (t) => {
   for (const [kind, fields] of Object.entries(kinds)) {
     if (kind === 'installSnapshot') continue;
     const cluster = led();
-    // A leader ignores the term of a vote request unless a leader has asked for the election (dissertation, §4.2.3).
+    // A leader ignores the term of a vote request unless the election is part of a leadership
+    // transfer (dissertation, §4.2.3).
     const disrupt = kind === 'requestVote' ? ' disrupt=yes' : '';
     const said = cluster.run(`receive 1 ${kind} from=2 ${fields}${disrupt}`);
     t.match(said, /persist \d+: term=3/, kind);
@@ -85,9 +93,9 @@ t.test('servers start as followers', (t) => {
   t.end();
 });
 
-// §5.2: "To begin an election, a follower increments its current term and transitions to candidate state. It
-// then votes for itself and issues RequestVote RPCs in parallel to each of the other servers in the cluster."
-// Figure 2: "Updated on stable storage before responding to RPCs".
+// §5.2: "To begin an election, a follower increments its current term and transitions to candidate
+// state. It then votes for itself and issues RequestVote RPCs in parallel to each of the other
+// servers in the cluster." Figure 2: "Updated on stable storage before responding to RPCs".
 t.test('a candidate asks for votes when its new term and its own vote are on the disk', (t) => {
   const cluster = new Cluster();
   cluster.run('add-nodes 3', 'campaign 1', 'deliver kind=requestVote');
@@ -100,7 +108,8 @@ t.test('a candidate asks for votes when its new term and its own vote are on the
   t.end();
 });
 
-// §5.2: "Each server will vote for at most one candidate in a given term, on a first-come-first-served basis".
+// §5.2: "Each server will vote for at most one candidate in a given term, on a
+// first-come-first-served basis".
 t.test(
   'a server votes for one candidate in each term, and repeats this vote if asked again',
   (t) => {
@@ -115,8 +124,8 @@ t.test(
   },
 );
 
-// §5.2: "A candidate wins an election if it receives votes from a majority of the servers in the full cluster
-// for the same term."
+// §5.2: "A candidate wins an election if it receives votes from a majority of the servers in the
+// full cluster for the same term."
 t.test('a candidate wins with the votes of a majority in the same term', (t) => {
   const cluster = new Cluster();
   cluster.run('add-nodes 5', 'campaign 1', 'drop');
@@ -134,10 +143,10 @@ t.test('a candidate wins with the votes of a majority in the same term', (t) => 
   t.end();
 });
 
-// §5.2: "If the leader's term (included in its RPC) is at least as large as the candidate's current term, then
-// the candidate recognizes the leader as legitimate and returns to follower state. If the term in the RPC is
-// smaller than the candidate's current term, then the candidate rejects the RPC and continues in candidate
-// state."
+// §5.2: "If the leader's term (included in its RPC) is at least as large as the candidate's current
+// term, then the candidate recognizes the leader as legitimate and returns to follower state. If
+// the term in the RPC is smaller than the candidate's current term, then the candidate rejects the
+// RPC and continues in candidate state."
 t.test('a candidate accepts a leader of its own term, but not of an older term', (t) => {
   const candidate = () => {
     const cluster = new Cluster();
@@ -162,8 +171,8 @@ t.test('a message that arrives twice changes nothing the second time', (t) => {
   t.end();
 });
 
-// §5.3: "If the follower does not find an entry in its log with the same index and term, then it refuses the new
-// entries."
+// §5.3: "If the follower does not find an entry in its log with the same index and term, then it
+// refuses the new entries."
 t.test('entries are refused if the entry before them is missing or has another term', (t) => {
   const cluster = led();
   const append = (prev: string) =>
@@ -174,8 +183,9 @@ t.test('entries are refused if the entry before them is missing or has another t
   t.end();
 });
 
-// Figure 2: "If an existing entry conflicts with a new one (same index but different terms), delete the existing
-// entry and all that follow it". So an old message that arrives late must not remove newer entries.
+// Figure 2: "If an existing entry conflicts with a new one (same index but different terms), delete
+// the existing entry and all that follow it". So an old message that arrives late must not remove
+// newer entries.
 t.test('entries are removed from the log only if there is a conflict', (t) => {
   const cluster = led();
   cluster.run('receive 2 appendEntries from=1 term=2 prev=2 prevTerm=2 entries=2,2,2');
@@ -186,7 +196,8 @@ t.test('entries are removed from the log only if there is a conflict', (t) => {
   t.end();
 });
 
-// Figure 2: "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)".
+// Figure 2: "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new
+// entry)".
 t.test('a follower commits only entries that the message confirms', (t) => {
   const cluster = led();
   cluster.run('receive 2 appendEntries from=1 term=2 prev=2 prevTerm=2 entries=2,2,2', 'write 2');
@@ -196,8 +207,9 @@ t.test('a follower commits only entries that the message confirms', (t) => {
   t.end();
 });
 
-// §5.3: "A log entry is committed once the leader that created the entry has replicated it on a majority of the
-// servers". §5.4.2: "Only log entries from the leader's current term are committed by counting replicas".
+// §5.3: "A log entry is committed once the leader that created the entry has replicated it on a
+// majority of the servers". §5.4.2: "Only log entries from the leader's current term are committed
+// by counting replicas".
 t.test('an entry is committed when a majority has it', (t) => {
   const cluster = new Cluster();
   cluster.run('add-nodes 5', 'campaign 1', 'stabilize', 'propose 1 a b c', 'write 1', 'drop');
@@ -229,7 +241,10 @@ t.test(
   },
 );
 
-/** Stops the other two servers. Returns the time until server 2 starts an election, in steps of 10 ms. */
+/**
+ * Stops the other two servers. Returns the time until server 2 starts an election, in steps of 10
+ * ms.
+ */
 function waitOfServer2(cluster: Cluster): number {
   cluster.run('crash 1', 'crash 3');
   let waited = 0;
@@ -240,7 +255,10 @@ function waitOfServer2(cluster: Cluster): number {
   return waited;
 }
 
-/** The waits of server 2 after 0 to 19 restarts. Each restart gives it other random numbers. */
+/**
+ * Returns server 2's election delays after 0 to 19 restarts. Each restart reseeds its random
+ * source.
+ */
 function waitsOfServer2(create: () => Cluster): number[] {
   return Array.from({ length: 20 }, (_, restarts) => {
     const cluster = create();
@@ -249,7 +267,8 @@ function waitsOfServer2(create: () => Cluster): number[] {
   });
 }
 
-// §5.2: "To prevent split votes in the first place, election timeouts are chosen randomly from a fixed interval".
+// §5.2: "To prevent split votes in the first place, election timeouts are chosen randomly from a
+// fixed interval".
 t.test('an election starts after a random time between one and two election timeouts', (t) => {
   const waits = waitsOfServer2(led);
   for (const waited of waits) t.ok(waited >= 1000 && waited <= 2010, `after ${waited} ms`);
@@ -257,7 +276,8 @@ t.test('an election starts after a random time between one and two election time
   t.end();
 });
 
-// The paper has no such rule. Before the first leader there is nobody to wait for.
+// This rule is not in the Raft paper. A new cluster holds its first election without waiting for an
+// election timeout, because there is no leader to wait for yet.
 t.test('the first election of a new cluster starts after a random part of a heartbeat', (t) => {
   const founded = () => {
     const cluster = new Cluster();
@@ -275,7 +295,9 @@ t.test('the first election of a new cluster starts after a random part of a hear
     t.match(cluster.run('status'), /: leader term=2/, 'no vote is split');
   }
 
-  // A C server that founds a cluster alone leads it in term 1.
+  // Term 1 does not always mean that there has been no leader: a C server that bootstraps a cluster
+  // leads it in that term. A follower that has heard from such a leader must wait a full election
+  // timeout.
   const waitsInTerm1 = waitsOfServer2(() => {
     const cluster = founded();
     cluster.run('receive 2 appendEntries from=1 term=1 prev=1 prevTerm=1 entries=1', 'write 2');
@@ -285,7 +307,8 @@ t.test('the first election of a new cluster starts after a random part of a hear
   t.end();
 });
 
-// §6: "a server always uses the latest configuration in its log, regardless of whether the entry is committed".
+// §6: "a server always uses the latest configuration in its log, regardless of whether the entry is
+// committed".
 t.test('a configuration is valid as soon as it is in the log', (t) => {
   const cluster = led();
   t.match(cluster.run('change 1 add 4'), /members: 1 voter, 2 voter, 3 voter, 4 spare/);
@@ -293,9 +316,9 @@ t.test('a configuration is valid as soon as it is in the log', (t) => {
   t.end();
 });
 
-// §6: "servers disregard RequestVote RPCs when they believe a current leader exists. Specifically, if a server
-// receives a RequestVote RPC within the minimum election timeout of hearing from a current leader, it does not
-// update its term or grant its vote."
+// §6: "servers disregard RequestVote RPCs when they believe a current leader exists. Specifically,
+// if a server receives a RequestVote RPC within the minimum election timeout of hearing from a
+// current leader, it does not update its term or grant its vote."
 t.test('a server refuses votes for one election timeout after it has heard the leader', (t) => {
   const cluster = led();
   const ask = () => cluster.run('receive 2 requestVote from=3 term=3 last=2 lastTerm=2');
@@ -307,10 +330,10 @@ t.test('a server refuses votes for one election timeout after it has heard the l
   t.end();
 });
 
-// §7: "Usually the snapshot will contain new information not already in the recipient's log. In this case, the
-// follower discards its entire log". "If instead the follower receives a snapshot that describes a prefix of its
-// log ... then log entries covered by the snapshot are deleted but entries following the snapshot are still
-// valid and must be retained".
+// §7: "Usually the snapshot will contain new information not already in the recipient's log. In
+// this case, the follower discards its entire log". "If instead the follower receives a snapshot
+// that describes a prefix of its log ... then log entries covered by the snapshot are deleted but
+// entries following the snapshot are still valid and must be retained".
 t.test('a snapshot replaces the log only if it has entries that the log does not have', (t) => {
   const cluster = new Cluster();
   cluster.run('add-nodes 2 snapshotThreshold=4 snapshotTrailing=0', 'campaign 1', 'stabilize');
@@ -324,7 +347,8 @@ t.test('a snapshot replaces the log only if it has entries that the log does not
   t.end();
 });
 
-// §8: "Raft handles this by having each leader commit a blank no-op entry into the log at the start of its term."
+// §8: "Raft handles this by having each leader commit a blank no-op entry into the log at the start
+// of its term."
 t.test('a leader starts its term with a barrier, and reads wait until it is committed', (t) => {
   const cluster = new Cluster();
   cluster.run('add-nodes 3', 'campaign 1', 'deliver kind=requestVote');
@@ -335,8 +359,8 @@ t.test('a leader starts its term with a barrier, and reads wait until it is comm
   t.end();
 });
 
-// Dissertation, §3.10: "the prior leader sends its log entries to the target server, then the target server runs an
-// election without waiting for the election timeout to elapse."
+// Dissertation, §3.10: "the prior leader sends its log entries to the target server, then the
+// target server runs an election without waiting for the election timeout to elapse."
 t.test('a transfer of leadership waits until the target has all entries', (t) => {
   const cluster = led();
   cluster.run('propose 1 a', 'drop to=3');
@@ -346,8 +370,8 @@ t.test('a transfer of leadership waits until the target has all entries', (t) =>
   t.end();
 });
 
-// Dissertation, §9.6: "a candidate only increments its term if it first learns from a majority of the cluster that
-// they would be willing to grant the candidate their votes".
+// Dissertation, §9.6: "a candidate only increments its term if it first learns from a majority of
+// the cluster that they would be willing to grant the candidate their votes".
 t.test('a server that gets no majority in the pre-vote does not raise its term', (t) => {
   const cluster = led();
   cluster.run('partition 3 1,2');
@@ -355,7 +379,8 @@ t.test('a server that gets no majority in the pre-vote does not raise its term',
   t.end();
 });
 
-// Dissertation, §6.4.1: a leader that a majority has heard relies on "the election timeout", in which they elect no other.
+// Dissertation, §6.4.1: a leader that has heard from a majority relies on those servers not
+// electing another leader for one election timeout.
 t.test('a server that let another go first keeps its promise to the next leader', (t) => {
   const cluster = led();
   const campaigns = /^3 tick\n +send . <- requestVote/m;

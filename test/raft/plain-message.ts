@@ -2,7 +2,11 @@ import type { PeerMessage } from '../../src/raft/messages.ts';
 import type { ServerId } from '../../src/raft/types.ts';
 import { index, type TestServer } from './cluster.ts';
 
-/** Changes a message into that of a C server: without a round, and with the end of the whole log in answers. */
+/**
+ * If the sender is in `plain`, converts its message to what a C dqlite server would send. Such a
+ * server sends 0 as the round number, which dqlited uses to match responses to requests. Its
+ * responses also report the last index of its whole log.
+ */
 export function plainly(message: PeerMessage, from: TestServer, plain: Set<ServerId>): PeerMessage {
   if (!plain.has(from.id)) return message;
   if (message.kind === 'appendEntries') return { ...message, round: 0, timeoutStep: 0 };

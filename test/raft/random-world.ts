@@ -33,14 +33,19 @@ interface ServerClock {
 }
 
 /**
- * A cluster with random faults. The network loses, delays, repeats and reorders messages. Servers crash and lose writes
- * that are not on the disk. The clock is virtual, and the same seed always gives the same run.
+ * A cluster with random faults. The network drops, delays, duplicates and reorders messages, and
+ * servers crash and lose their unsynced writes. The clock is virtual, so a seed always produces the
+ * same run.
  */
 export class World implements Surroundings {
   readonly #random: Random;
   readonly #servers = new Map<ServerId, TestServer>();
   readonly #clocks = new Map<ServerId, ServerClock>();
-  /** Servers that answer like C servers, without rounds. Messages to and from them arrive in order and only once. */
+  /**
+   * The servers that behave like C dqlite servers, which lack the round numbers that dqlited uses
+   * to match responses to requests. The simulated network never reorders or duplicates their
+   * messages.
+   */
   readonly #plain = new Set<ServerId>();
   readonly #lastArrival = new Map<string, number>();
   readonly #agenda = new Agenda();
@@ -53,7 +58,7 @@ export class World implements Surroundings {
   #reread = 0;
   #pauseMs = 0;
   #calm = false;
-  /** For the ticket of each read: the newest entry that was acknowledged before the read began. */
+  /** For each read's ticket, the last entry that was acknowledged before the read began. */
   readonly #reads = new Map<number, number>();
 
   constructor(seed: number) {
@@ -67,7 +72,9 @@ export class World implements Surroundings {
     for (let n = 1; n <= 6; n++) this.#add(n, n <= count ? roles : undefined);
   }
 
-  /** Runs with faults for `faultyMs`. Then it ends all faults, and checks that the cluster works again. */
+  /**
+   * Runs with faults for `faultyMs`, then repairs them all and checks that the cluster recovers.
+   */
   run(faultyMs: number): void {
     this.#agenda.later(20, () => this.#misfortune());
     this.#agenda.later(1, () => this.#load());
@@ -77,7 +84,10 @@ export class World implements Surroundings {
     this.#mustLive();
   }
 
-  /** How many entries were committed, how many leaders were elected, how many reads were checked, and how many entries came from disks. */
+  /**
+   * The numbers of committed entries, elected leaders, checked reads, and entries that were read
+   * back from disk.
+   */
   get summary(): { committed: number; leaders: number; reads: number; reread: number } {
     return { ...this.#checkers.summary, reread: this.#reread };
   }
@@ -88,7 +98,8 @@ export class World implements Surroundings {
       heartbeatMs: 20,
       leaseMarginMs: 10,
       snapshotThreshold: this.#random.int(5, 60),
-      // Long logs have snapshots in their middle after a start.
+      // The byte threshold is low, so that a server that replays a long log after a restart takes
+      // snapshots along the way.
       snapshotThresholdBytes: 400,
       snapshotTrailing: this.#random.int(0, 40),
       logMemoryBytes: 0,
@@ -185,7 +196,8 @@ export class World implements Surroundings {
     const { disk, run } = from;
     this.#agenda.later(this.#random.int(0, 20), () => {
       if (from.run !== run || disk.snapshot === undefined) return;
-      // Send the newest snapshot on the disk, like the real store. It may be newer than the requested one.
+      // Send the newest snapshot on the disk, like the real store. It may be newer than the
+      // requested one.
       const { meta, state } = disk.snapshot;
       const whole = this.#chance(80) && meta.index >= ship.meta.index;
       if (whole) {
@@ -212,14 +224,17 @@ export class World implements Surroundings {
     this.#checkers.transition(on, transition);
   }
 
-  /** Acts like clients: sends proposals and reads to each server that thinks it is the leader. */
+  /**
+   * Simulates clients by sending proposals and reads to every server that considers itself leader.
+   */
   #load(): void {
     for (const server of this.#servers.values()) {
       const { raft } = server;
       if (raft === undefined) continue;
       this.#checkers.lease(server, this.#nowOf(server));
       if (raft.transition.state !== 'leader') continue;
-      // Normally only a ready leader gets proposals, as in a real server. A few come earlier.
+      // As in a real server, proposals normally go only to a ready leader, but a few arrive
+      // earlier.
       if (this.#chance(raft.transition.ready ? (this.#calm ? 10 : 60) : 2)) this.#propose(server);
       if (this.#chance(30)) {
         this.#reads.set(++this.#ticket, this.#checkers.acknowledged);
@@ -239,7 +254,7 @@ export class World implements Surroundings {
     this.#step(server, { type: 'propose', term: raft.transition.term, proposals });
   }
 
-  /** Causes a random fault or change, and plans the next one. */
+  /** Injects a random fault or change, and schedules the next one. */
   #misfortune(): void {
     if (this.#calm) return;
     const servers = [...this.#servers.values()];
@@ -299,7 +314,7 @@ export class World implements Surroundings {
     });
   }
 
-  /** Cuts the connection between two servers. Both still reach the other servers. */
+  /** Cuts the link between two servers. Both can still reach the others. */
   #cutPair(one: TestServer, servers: readonly TestServer[]): void {
     const other = servers[this.#random.int(0, servers.length - 1)];
     this.#cuts.add(`${one.id}>${other?.id}`);
@@ -358,7 +373,10 @@ export class World implements Surroundings {
     again();
   }
 
-  /** Checks that there is one leader, that new commands are committed, and that all voters and standbys get them. */
+  /**
+   * Checks that there is one leader, that new commands are committed, and that all voters and
+   * standbys receive them.
+   */
   #mustLive(): void {
     const leaders = [...this.#servers.values()].filter(({ raft }) => raft?.transition.ready);
     const [leader] = leaders;
@@ -387,7 +405,7 @@ export class World implements Surroundings {
     if (this.#trace.length > 10_000) this.#trace = this.#trace.slice(5000);
   }
 
-  /** The newest events and their effects, one line for each. */
+  /** The most recent events and their effects, one per line. */
   get trace(): string[] {
     return this.#trace.flatMap(({ at, what }) => {
       const time = at.toFixed(2);

@@ -5,7 +5,10 @@ import type { Entry, Role } from '../../src/raft/types.ts';
 import type { Directive } from '../support/datadriven.ts';
 import { id, index, term } from './cluster.ts';
 
-/** The role of server `n` for options like `standbys=4,5 spares=6`. The other servers are voters. */
+/**
+ * Returns server `n`'s role according to options such as `standbys=4,5 spares=6`. Unlisted servers
+ * are voters.
+ */
 export function roleIn(options: Directive['options'], n: number): Role {
   const has = (names: string | undefined) => names?.split(',').includes(String(n)) ?? false;
   if (has(options.standbys)) return 'standby';
@@ -13,8 +16,9 @@ export function roleIn(options: Directive['options'], n: number): Role {
 }
 
 /**
- * The options of Raft in a script. They have the same names as in `RaftOptions`, and are all numbers. Scripts are easier to read when
- * servers that start do not ask who leads.
+ * Parses a script's Raft options, which are all numbers and are named as in `RaftOptions`.
+ * `inquiryMs` defaults to infinity, so that a starting server does not ask its peers who the leader
+ * is. That keeps the scripts' output easier to read.
  */
 export function optionsOf(options: Directive['options']): Partial<RaftOptions> {
   const entries = Object.entries(options).filter(
@@ -24,13 +28,19 @@ export function optionsOf(options: Directive['options']): Partial<RaftOptions> {
   return { inquiryMs: Number.POSITIVE_INFINITY, ...given };
 }
 
-/** Gives server `n` the quick timing of real servers if an option like `quick=1,2` names it. */
+/**
+ * Gives server `n` the fast election timing of real servers, if an option like `quick=1,2` names
+ * it.
+ */
 export function timingIn(options: Directive['options'], n: number): Partial<RaftOptions> {
   if (!options.quick?.split(',').includes(String(n))) return {};
   return { quick: { electionTimeoutMs: 1000, promiseMs: 300, heartbeatMs: 100 } };
 }
 
-/** What a server knows at a start besides its log: `committed=3/2`, `leastLastTerm=3`. */
+/**
+ * Parses what a server remembers at startup besides its log, such as `committed=3/2` or
+ * `leastLastTerm=3`.
+ */
 export function rememberedIn(options: Directive['options']): Partial<RaftOptions> {
   const [at, of] = options.committed?.split('/').map(Number) ?? [];
   return {
@@ -39,7 +49,7 @@ export function rememberedIn(options: Directive['options']): Partial<RaftOptions
   };
 }
 
-/** A message of this kind, with the fields that the options name. All other numbers are 0. */
+/** Builds a message of this kind from the fields in `options`. All other numbers are 0. */
 export function messageOf(kind: string, options: Directive['options']): PeerMessage {
   const number = (name: string) => Number(options[name] ?? 0);
   const head = { term: term(number('term')) };
@@ -90,8 +100,8 @@ export function messageOf(kind: string, options: Directive['options']): PeerMess
 }
 
 /**
- * `2,2,3` gives three commands of these terms, which follow the entry `prev`. `3!` gives a configuration that cannot be
- * decoded.
+ * Parses the entries that follow `prev`. `2,2,3` yields three commands with those terms, and `3!`
+ * yields a configuration that cannot be decoded.
  */
 function entriesOf(terms: string, prev: number): Entry[] {
   const words = terms.split(',').filter((word) => word !== '');

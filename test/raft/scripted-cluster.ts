@@ -42,9 +42,9 @@ interface Waiting {
 }
 
 /**
- * A cluster for the scripts in test/raft/interaction. Nothing happens by itself: messages wait for `deliver`, writes
- * wait for `write`, and time passes only with `advance`, `live` and `freeze`, during which no timer fires. The output of a command describes everything that
- * happened.
+ * A cluster for the scripts in test/raft/interaction. Nothing happens automatically: messages wait
+ * for `deliver`, and writes for `write`. Time advances only with `advance`, `live` and `freeze`,
+ * the last of which fires no timers. A command's output describes everything that happened.
  */
 export class ScriptedCluster implements Surroundings {
   readonly #servers = new Map<ServerId, TestServer>();
@@ -57,7 +57,9 @@ export class ScriptedCluster implements Surroundings {
   #now = 0;
   #ticket = 0;
 
-  /** Runs one command of a script and returns its output. With the argument `quietly` the output is only `ok`. */
+  /**
+   * Runs one script command and returns its output, or just `ok` if it has the argument `quietly`.
+   */
   run(directive: Directive): string {
     this.#lines = [];
     this.#transitions = [];
@@ -68,7 +70,7 @@ export class ScriptedCluster implements Surroundings {
     return this.#lines.join('\n') || 'ok';
   }
 
-  /** Runs commands that are written as in a script, and returns their output. */
+  /** Runs commands written in script syntax, and returns their output. */
   runLines(...lines: string[]): string {
     const runOne = (line: string): string => {
       const [command = '', ...words] = line.split(' ');
@@ -163,7 +165,8 @@ export class ScriptedCluster implements Surroundings {
     'old-disk': ({ args }) => {
       const { disk, id: server } = this.#server(args[0]);
       Object.assign(disk, this.#copies.get(server));
-      // Raft promises nothing about the history before a disk went back.
+      // Reset the checkers, because Raft guarantees nothing about the history before a disk was
+      // rolled back.
       this.#checkers = new Checkers();
     },
     'set-aside': ({ args }) => {
@@ -219,7 +222,7 @@ export class ScriptedCluster implements Surroundings {
     server.start(this.#instant, Number(server.id) * 1000 + server.run, remembered);
   }
 
-  /** Lets time pass. Servers get a `tick` at their deadlines, in the order of these. */
+  /** Advances time, and sends each server a `tick` at its deadline, in deadline order. */
   #advance(durationMs: number): void {
     const end = this.#now + durationMs;
     for (let next = this.#nextDue(end); next !== undefined; next = this.#nextDue(end)) {
@@ -229,7 +232,10 @@ export class ScriptedCluster implements Surroundings {
     this.#now = end;
   }
 
-  /** Lets time pass, while all messages and writes are completed at once. The output has only the transitions. */
+  /**
+   * Advances time while completing all messages and writes immediately. The output shows only the
+   * servers' state changes.
+   */
   #live(durationMs: number): void {
     const end = this.#now + durationMs;
     while (this.#now < end) {
@@ -271,7 +277,7 @@ export class ScriptedCluster implements Surroundings {
     this.#step(server, { type: 'change', ticket: ++this.#ticket, change });
   }
 
-  /** Gives a server a message that no other server has sent. */
+  /** Injects a message that no server actually sent. */
   #receive(server: TestServer, kind: string, options: Directive['options']): void {
     const from = { id: id(Number(options.from ?? 0)), address: `s${options.from}` };
     const message = messageOf(kind, options);
@@ -281,7 +287,7 @@ export class ScriptedCluster implements Surroundings {
     }
   }
 
-  /** Removes and returns the waiting messages that match the options. */
+  /** Removes and returns the pending messages that match the options. */
   #take({ options }: Directive): Waiting[] {
     const matches = ({ from, to, message }: Waiting) =>
       (options.from === undefined || from.id === id(Number(options.from))) &&
@@ -307,7 +313,10 @@ export class ScriptedCluster implements Surroundings {
     }
   }
 
-  /** Completes writes and delivers messages until none are left. With names, only those of these servers. */
+  /**
+   * Completes writes and delivers messages until none remain. If `names` is not empty, only those
+   * servers are included.
+   */
   #stabilize(names: readonly string[]): void {
     const chosen = names.map((name) => this.#server(name).id);
     const among = (server: ServerId) => chosen.length === 0 || chosen.includes(server);
@@ -323,7 +332,7 @@ export class ScriptedCluster implements Surroundings {
     }
   }
 
-  /** Sends the snapshot of server 1 to a server, which may have it already. */
+  /** Sends server 1's snapshot to a server that may already have it. */
   #shipAgain(server: TestServer): void {
     const from = this.#server('1');
     const stored = from.disk.snapshot;
@@ -339,7 +348,7 @@ export class ScriptedCluster implements Surroundings {
     this.#lines.push(`released ${data.released} times`);
   }
 
-  /** Cuts the network. `1 2,3` means that server 1 cannot reach the servers 2 and 3. */
+  /** Partitions the network. `1 2,3` means that server 1 cannot reach servers 2 and 3. */
   #partition(groups: readonly string[]): void {
     this.#sides.clear();
     for (const [side, group] of groups.entries()) {

@@ -114,7 +114,8 @@ t.test('the first snapshot after a start has only the oldest part of a long log'
     if (effects.persist) step({ type: 'persisted', write: effects.persist.write });
   };
   step({ type: 'tick' });
-  // Less than twice the threshold is left.
+  // The snapshot is taken during replay, at entry 13 of 20. That is the first point at which the
+  // rest of the log (7 entries of 1 KiB) is less than twice the 4 KiB snapshot threshold.
   t.same(snapshots, [13]);
   t.equal(raft.transition.ready, false);
   step({ type: 'tick' });

@@ -1,7 +1,10 @@
 import t, { type Test } from 'tap';
 import { ScriptedCluster } from './scripted-cluster.ts';
 
-/** Three servers with the daemon's default times, of which `quick` have quick timing. Server 1 has just sent heartbeats. */
+/**
+ * Sets up three servers whose leader, server 1, has just sent heartbeats. The servers listed in
+ * `quick` use the fast election timing, and any others use only the 3 s election timeout.
+ */
 function clusterOf(quick = '1,2,3', witness = 0) {
   const cluster = new ScriptedCluster();
   const run = (...lines: string[]): string => cluster.runLines(...lines);
@@ -12,7 +15,7 @@ function clusterOf(quick = '1,2,3', witness = 0) {
     /granted/.test(
       run(`receive ${server} requestVote from=9 term=3 last=9 lastTerm=2 preVote=yes`),
     );
-  /** How long the server still waits for its leader. */
+  /** Returns the time left until the server gives up on its leader. */
   const waitMs = (server: number): number => Number(run(`deadline ${server}`));
   return { run, grants, waitMs };
 }
@@ -119,7 +122,8 @@ t.test(
 
 t.test('long round trips lengthen the timeout', async (t) => {
   const { run, waitMs } = clusterOf();
-  // Each answer arrives after the next two heartbeats have left.
+  // Start by sending two heartbeats without delivering their responses, so that from then on every
+  // response arrives two heartbeat intervals late.
   const beat = ['advance 100', 'deliver from=1', 'write 2', 'write 3'];
   run(...beat, ...beat);
   for (let count = 0; count < 40; count++) run(...beat, 'deliver to=1 count=2');

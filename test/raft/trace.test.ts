@@ -15,7 +15,10 @@ import {
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { id, index, instant, members, TestSnapshotData, term, testOptions } from './cluster.ts';
 
-/** A trace with all parts except `parameters`, and the lines that were written to it. */
+/**
+ * Returns a `Trace` with every category of output enabled except `parameters`, and the array that
+ * collects its lines.
+ */
 function recording(): { trace: Trace; lines: string[] } {
   const lines: string[] = [];
   const writers = usualTraceParts.map((part) => {
@@ -49,7 +52,9 @@ const write: Persist = {
   then: [],
 };
 
-/** Ports that complete every call at once, except writes: these wait for `finish`. */
+/**
+ * Returns ports that complete every call immediately, except for writes, which wait for `finish`.
+ */
 function fakePorts(lines: string[]) {
   const data = new TestSnapshotData({ index: 10, commands: 0 });
   let finish = (): void => {};

@@ -53,7 +53,10 @@ async function succeeds(t, args) {
   return out;
 }
 
-/** A server on `directory` has the databases and rows of `expected`, and takes writes. */
+/**
+ * Checks that a server started on `directory` has the `expected` databases and rows, and accepts
+ * writes.
+ */
 async function holds(t, directory, expected, flags = []) {
   await until(
     () => isFree(fixturePort),

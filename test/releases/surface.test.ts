@@ -6,14 +6,18 @@ import { releases } from '../support/releases.ts';
 
 const offered = new Set(surface());
 
-/** The lines of bad6df6a that 716d5f07 has contradicted. Nothing else may ever be added here. */
+/**
+ * The only exceptions to the rule that the public interface never breaks: items that commit
+ * bad6df6a offered and that commit 716d5f07 removed or changed. Nothing else may ever be added
+ * here.
+ */
 const contradicted = [
-  // Parameters that cannot be decoded have other errors.
+  // Parameters that cannot be decoded now produce different errors.
   'error bindParameters 1',
-  // `transaction()` called these two itself.
+  // These two members were only meant to be called by `transaction()` itself.
   'member dqlited Transaction.end',
   'member dqlited Transaction.failure',
-  // Dates and booleans come with the option `declaredTypes`.
+  // Dates and booleans require the `declaredTypes` option.
   'type-has dqlited ColumnValue Date',
   'type-has dqlited ColumnValue false',
   'type-has dqlited ColumnValue true',

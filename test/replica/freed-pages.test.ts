@@ -6,7 +6,7 @@ import { PageStore } from '../../src/vfs/page-store.ts';
 import { Database } from '../../src/vfs/versions/database.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 
-/** A database of which all pages but the first are free. */
+/** Creates a database in which every page except the first is free. */
 function freedDatabase() {
   const store = new PageStore();
   const database = new Database(store, 'freed');

@@ -4,7 +4,10 @@ import { PageStore } from '../../src/vfs/page-store.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { FakeConsensus } from '../support/fake-consensus.ts';
 
-/** A leader whose Raft has a thread of its own, and the tickets of each batch that has left. A turn takes `turnMs`. */
+/**
+ * Creates a leader whose Raft runs on its own thread, and records the tickets of each batch that it
+ * sends. An event loop turn takes `turnMs`.
+ */
 function bench(turnMs = 0) {
   const clock = new VirtualClock();
   clock.nextTurn = (run) => void clock.after(turnMs, run);
@@ -31,7 +34,10 @@ function bench(turnMs = 0) {
   });
   consensus.lead();
   let databases = 0;
-  /** One transaction. Without a name it has a database of its own, and so an entry of its own. */
+  /**
+   * Writes one transaction to the database `name`. By default, each call uses a new database, so
+   * that its transaction gets a log entry of its own.
+   */
   const write = (name = `database ${++databases}`): void => {
     const { database } = machine.open(name);
     const slot = store.memory.take();

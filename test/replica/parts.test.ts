@@ -58,18 +58,21 @@ class Server {
     this.#endTurn();
   }
 
-  /** Each part is proposed in a turn of its own. */
+  /**
+   * Runs all pending event loop turns, since each part of a large transaction is proposed in a
+   * separate turn.
+   */
   #endTurn(): void {
     while (this.#clock.runNext(this.#clock.now()));
   }
 
-  /** A leader begins. */
+  /** Applies a barrier, the no-op log entry with which a new leader starts its term. */
   barrier(term: number): void {
     const entry = { index: ++this.#index as Index, term: term as Term, data: Buffer.alloc(8) };
     this.machine.apply([{ entry: { ...entry, type: 'barrier' }, ticket: undefined }]);
   }
 
-  /** Changes so many pages of a database in one transaction. */
+  /** Changes `pageCount` pages of a database in one transaction. */
   write(name: string, pageCount: number, mark: number, made?: Buffer): Database {
     const { database } = this.machine.replicas.get(name) ?? this.machine.open(name);
     const { memory } = this.store;
@@ -84,7 +87,10 @@ class Server {
     return database;
   }
 
-  /** What a plain read finds in each page. */
+  /**
+   * Returns the marker value that each page of a database holds in its committed version, which
+   * shows which transaction last wrote the page.
+   */
   marks(name: string): number[] | undefined {
     const replica = this.machine.replicas.get(name);
     if (replica?.replicated !== true) return undefined;
@@ -107,7 +113,10 @@ function pagesOf(pageCount: number, mark: number) {
   });
 }
 
-/** The entries of a transaction as a leader makes them. */
+/**
+ * Builds the log entries of a large transaction, split into parts of `entryPages` pages as a leader
+ * would split them.
+ */
 function partsOf(name: string, pageCount: number, mark: number): Buffer[] {
   const pages = pagesOf(pageCount, mark);
   const count = Math.ceil(pageCount / entryPages);
@@ -217,7 +226,8 @@ t.test('a former leader completes its own transaction when the next leader has t
     const server = new Server();
     server.become('leader', 1);
     const database = server.write('big', 9, 7);
-    // A reader keeps the version that will be dropped.
+    // In one case, pin the uncommitted version of the database as a reader would, just before the
+    // loss of leadership drops it.
     if (committed === 2) database.pin(database.head);
     for (let part = 0; part < committed; part++) server.apply(1, part + 1);
     server.become('follower', 2);

@@ -16,7 +16,7 @@ function newMachine(): SqlStateMachine {
   });
 }
 
-/** Transactions as a leader writes them: databases grow, become shorter, and are deleted. */
+/** Generates transactions as a leader would write them. Databases grow, shrink and are deleted. */
 class Leader {
   readonly #random: Random;
   readonly #sizes = new Map<string, number>();
@@ -34,7 +34,7 @@ class Leader {
     const dice = random.int(0, 19);
     const newSize = dice === 0 ? 0 : dice < 3 ? random.int(1, size) : size + random.int(0, 2);
     const pages: Page[] = [];
-    // The first page says how long the database is. A page behind the old end may stay unwritten.
+    // Page 1 holds the database size. Pages beyond the old end may remain unwritten.
     if (newSize !== size || dice > 15) pages.push(this.#page(1, newSize));
     for (let changed = random.int(newSize === 0 ? 0 : 1, 4); changed > 0 && newSize > 1; changed--)
       pages.push(this.#page(random.int(2, newSize), newSize));

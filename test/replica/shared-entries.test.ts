@@ -11,7 +11,7 @@ import { FakeConsensus } from '../support/fake-consensus.ts';
 
 const entryPages = 5;
 
-/** A leader whose proposals leave in batches, when the test says so. */
+/** A leader whose proposals are sent in batches when the test says so. */
 class Leader {
   readonly consensus = new FakeConsensus();
   readonly machine: SqlStateMachine;
@@ -38,7 +38,7 @@ class Leader {
     this.consensus.lead();
   }
 
-  /** Writes pages: the number of each, and the value of its bytes. */
+  /** Writes pages, given as a map from page number to fill byte. */
   write(name: string, pages: Readonly<Record<number, number>>, pageCount = 4): Database {
     const { database } = this.machine.replicas.get(name) ?? this.machine.open(name);
     const slots = new Map<number, number>();
@@ -56,7 +56,7 @@ class Leader {
     while (this.#clock.runNext(this.#clock.now()));
   }
 
-  /** The commands that Raft has: the database of each, and its pages with the value of their bytes. */
+  /** Describes each proposed command by its database, and its pages with their fill bytes. */
   get entries(): readonly string[] {
     return this.consensus.proposed.map((command) => describe(decodeCommand(command)));
   }

@@ -41,7 +41,7 @@ function imageOf(database: Database): Buffer {
   return bytes;
 }
 
-/** The output of the sqlite3 shell for an image of the database. */
+/** Runs SQL on an image of the database in the sqlite3 shell, and returns the output. */
 function shell(directory: string, database: Database | undefined, sql: string): string {
   if (database === undefined) return 'no such database';
   const file = join(directory, 'image.db');
@@ -175,7 +175,8 @@ t.test('another thread gets the same bytes, and no page is copied for it', async
     for await (const slice of snapshot.state.changesSince(undefined)) slices.push(slice);
   };
   await drive(clock, read());
-  // The other thread copies the pages later.
+  // Modify the database before the slices are read, as can happen because another thread copies the
+  // pages later. The snapshot must keep the old content.
   databases.get('test')?.applyRemote([{ number: 2, content: Buffer.alloc(pageBytes, 7) }]);
   t.ok(Buffer.concat(slices.map(bytesOfSlice)).equals(content));
   t.notOk(slices.some(({ pages }) => pages instanceof Uint8Array));

@@ -38,14 +38,17 @@ function setUp(pageLimits = {}) {
   return { store, machine, consensus, stopped, heard, clock };
 }
 
-/** A page 1 of a database with `pageCount` pages. Its other bytes are `mark`. */
+/** Builds page 1 of a database with `pageCount` pages. Its other bytes are set to `mark`. */
 function pageOne(pageCount: number, mark: number): Buffer {
   const page = Buffer.alloc(pageBytes, mark);
   page.writeUInt32BE(pageCount, 28);
   return page;
 }
 
-/** Makes a speculative transaction, as a connection does when it commits: page 1 gets this mark. */
+/**
+ * Publishes a speculative transaction (one that Raft has not committed yet) that fills page 1 with
+ * the byte `mark`, as an SQL connection does at COMMIT.
+ */
 function capture(database: Database, mark: number) {
   const { memory } = database.store;
   const slot = memory.take();
@@ -264,7 +267,8 @@ t.test(
     t.strictSame(heard, ['ready', 'lost']);
     const replica = machine.replicas.get('a');
     t.equal(replica && markOf(replica.database), 1);
-    // Raft goes on. A snapshot of these databases would hide that they lack an entry.
+    // Raft keeps running, but taking a snapshot must fail, because the snapshot would hide that the
+    // databases are missing an entry.
     await t.rejects(oneOf(machine.takeSnapshot().chunks()), /entry 2 cannot be applied/);
   },
 );
@@ -340,7 +344,8 @@ t.test('a snapshot that cannot be read stops the state machine', async (t) => {
 t.test('a checkpoint that a restore does not use is released', async (t) => {
   const { machine, clock } = setUp();
   const released: number[] = [];
-  // The first snapshot is replaced before its turn, and this machine cannot open the checkpoint of the second.
+  // Neither checkpoint is used, but both must be released. The first restore is superseded before
+  // it starts, and this state machine cannot open the second one's checkpoint.
   const restores = [10, 20].map((index) =>
     machine.restore(
       { meta: meta(index), data: contentOf(headOf(0)) },

@@ -23,7 +23,10 @@ const hashed = (password: string) =>
   hashPassword(password, { cost: 5, blockSize: 8, parallelism: 1 });
 const writer = (password: string) => `{ "*": write, password: "${hashed(password)}" }`;
 
-/** What the files of both servers hold. */
+/**
+ * The CA certificates, token signing keys and access entries from which `writeFiles` generates the
+ * configuration files of both servers.
+ */
 const trusted = new Set([root]);
 const signers = new Set([signer]);
 const entries = new Map([
@@ -71,7 +74,7 @@ t.teardown(() => agent.destroy());
 const asOps = (path: string, body: unknown, { address } = leader) =>
   ask(`https://${address}/${path}`, { agent, body });
 
-/** Sends a signal to both servers, and waits until each has logged one more line that matches. */
+/** Sends a signal to both servers, and waits until each has logged another matching line. */
 async function signal(name: NodeJS.Signals, logged: RegExp): Promise<void> {
   const counts = () => servers.map((server) => server.log().split(logged).length);
   const before = counts();
@@ -89,7 +92,10 @@ async function change(edit: () => unknown): Promise<void> {
 }
 
 let shiftedDays = 0;
-/** A lifetime in days that ends with the next `tenDaysPass`. */
+/**
+ * Returns a certificate or token lifetime, in days from the real date, that ends five days after
+ * the servers' shifted date. The next call of `tenDaysPass` therefore makes it expire.
+ */
 const soon = () => shiftedDays + 5;
 const expiringToken = (claims = {}) => signer.token({ ...claims, exp: inSeconds(soon() * 86_400) });
 async function tenDaysPass(): Promise<void> {
@@ -111,7 +117,10 @@ async function newSigner(): Promise<TokenSigner> {
 
 interface Fate {
   readonly credential: Credential;
-  /** Shown before `happen` on every way that can. The client stays in there, and only there. */
+  /**
+   * A replacement for `credential`. Every client whose protocol supports renewal presents it before
+   * `happen` runs, and only those clients keep their access.
+   */
   readonly renewed?: Credential;
   readonly happen: () => Promise<void>;
 }
@@ -237,7 +246,8 @@ for (const [name, prepare] of Object.entries({ ...endings, ...survivals })) {
     }
     if (renewed !== undefined) t.ok(visits.some(({ stays }) => stays));
     await happen();
-    // The server ends these visits although their clients send nothing.
+    // Wait until the server has disconnected every client that has lost its access. It must do so
+    // even though these clients are idle.
     await Promise.all(visits.map(({ stays, visit }) => stays || visit.ended));
     const goesOn = await Promise.all(visits.map(({ visit }) => visit.goesOn()));
     for (const [i, { database, label, stays, visit }] of visits.entries()) {
@@ -319,7 +329,8 @@ t.test('a forwarded stream outlives the certificate that its server has replaced
     t.equal(await client.value(sql), undefined);
   }
   await tenDaysPass();
-  // A new handshake makes the leader close what has expired.
+  // Make a new TLS handshake, which is what prompts the leader to close connections with expired
+  // credentials.
   await ask(`https://${leader.address}/livez`, { ...ops.tls, agent: false });
   t.equal(await client.value('COMMIT'), undefined);
   t.strictSame(JSON.parse((await asOps(database, 'SELECT v FROM t')).body), [{ v: 1 }, { v: 2 }]);

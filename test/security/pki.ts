@@ -5,24 +5,27 @@ import * as x509 from '@peculiar/x509';
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const DAY_MS = 86_400_000;
 
-/** A certificate of any shape, with its key. `dqlited cert` makes no intermediate CAs. */
+/**
+ * A certificate with its key pair, issued by the test code itself. Tests need these because
+ * `dqlited cert` does not create intermediate CAs.
+ */
 export interface Issued {
   readonly name: string;
   readonly keys: webcrypto.CryptoKeyPair;
   readonly key: string;
   /** The certificate alone. */
   readonly pem: string;
-  /** The certificate and all above it. */
+  /** The certificate and its chain. */
   readonly cert: string;
 }
 
 interface Shape {
-  /** Undefined: the certificate is self-signed. */
+  /** The issuer, or undefined for a self-signed certificate. */
   readonly by?: Issued;
   readonly isCa?: boolean;
-  /** How long it is valid from now. */
+  /** The number of days for which the certificate is valid, starting now. */
   readonly days?: number;
-  /** The key of an earlier certificate. */
+  /** An earlier certificate's key pair to reuse. */
   readonly keys?: webcrypto.CryptoKeyPair;
 }
 

@@ -1,4 +1,4 @@
-// Loaded into a server before its own code. Each SIGUSR2 sets its wall clock forward by ten days.
+// Preloading this module makes each SIGUSR2 advance the server's wall clock by ten days.
 const { now } = Date;
 let shiftMs = 0;
 Date.now = () => now() + shiftMs;

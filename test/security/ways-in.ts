@@ -7,13 +7,13 @@ import type { ServerProcess } from '../support/server-process.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';
 import { frame, handshake, request, text, WireConnection } from '../support/wire.ts';
 
-/** What a client shows. `secret` is a token, or `NAME:PASSWORD`. */
+/** The credentials that a client presents. `secret` is a token or `NAME:PASSWORD`. */
 export interface Credential {
   readonly tls: { ca: string; servername: string; cert?: string; key?: string };
   readonly secret?: string;
 }
 
-/** Where a client goes. The database has a table `t`, and no other client uses it. */
+/** Where a client connects. The database has a table `t`, and no other client uses it. */
 export interface Place {
   readonly server: ServerProcess;
   readonly other: ServerProcess;
@@ -21,15 +21,19 @@ export interface Place {
   readonly database: string;
 }
 
-/** A client that is in. */
+/** An authenticated client. */
 export interface Visit {
-  /** Resolves when the server has ended the visit by itself. Undefined: there is nothing to end. */
+  /**
+   * Resolves when the server disconnects the client. Undefined if there is no connection to close.
+   */
   readonly ended?: Promise<unknown>;
-  /** It has written a row in a transaction, which `goesOn` commits. */
+  /** Whether the client has written a row in a transaction, which `goesOn` commits. */
   readonly writes?: boolean;
-  /** Shows a renewed credential, where the protocol has a way. Returns false if that is refused. */
+  /**
+   * Presents a renewed credential, if the protocol supports that. Returns false if it is rejected.
+   */
   renew?(credential: Credential): Promise<boolean> | boolean;
-  /** Whether the client is still served. */
+  /** Returns whether the client is still served. */
   goesOn(): Promise<boolean>;
 }
 
@@ -50,7 +54,8 @@ const wire: Way = async (t, { secret, tls }, { database, leads, server }) => {
   connection.send(handshake);
   const [password = '', user = ''] = secret?.split(':').reverse() ?? [];
   const logIn = secret ? [frame(1, Buffer.concat([text(user), text(password)]), 129)] : [];
-  // A follower serves no transactions on this protocol.
+  // Begin a transaction only on the leader, because a follower does not serve transactions over the
+  // wire protocol.
   const work = leads ? [request.open(database), ...begin.map((sql) => request.execSql(sql))] : [];
   for (const bytes of [...logIn, request.leader(), ...work]) {
     if (!(await succeeds(bytes))) throw new Error('the wire protocol refuses the client');
@@ -71,7 +76,10 @@ const keptAlive: Way = async (t, { secret: token, tls }, { database, server }) =
   return { goesOn };
 };
 
-/** A transaction that begins on the server `first`, and is committed through `place.server`. */
+/**
+ * Connects through a libSQL stream over HTTP. Its transaction begins on the server that `first`
+ * names, and is committed through `place.server`.
+ */
 const stream =
   (first: 'server' | 'other'): Way =>
   async (_t, credential, place) => {
@@ -85,7 +93,8 @@ const stream =
     return {
       writes: true,
       renew(renewed) {
-        // A baton belongs to one token, but to every certificate with the same name.
+        // Only a certificate can be renewed in mid-stream. A baton (the stream's continuation
+        // token) is valid for any certificate with the same name, but is bound to one access token.
         if (renewed.secret === undefined) shown = renewed;
         return renewed.secret === undefined;
       },
@@ -113,7 +122,10 @@ const webSocket: Way = async (t, { secret, tls }, { database, server }) => {
   };
 };
 
-/** A subscription goes on if it tells of a row that `touch` writes. */
+/**
+ * Connects by subscribing to `path`. The client counts as still being served if the subscription
+ * reports a row that `touch` writes.
+ */
 const subscription =
   (path: string, touch: (database: string) => Promise<unknown>): Way =>
   async (t, { secret, tls }, { database, server }) => {
@@ -131,7 +143,7 @@ const subscription =
     return { ended, goesOn: () => touch(database).then(() => Promise.race([told, ended])) };
   };
 
-/** The client comes back with the session ticket of an earlier connection. */
+/** A client that reconnects with the session ticket of an earlier connection. */
 const resumed =
   (maxVersion: SecureVersion): Way =>
   async (_t, { secret, tls }, { database, server }) => {
@@ -157,7 +169,10 @@ const resumed =
     return { goesOn: async () => (await visit()).isServed };
   };
 
-/** Every way in. @param touch writes the text "touched" into a database */
+/**
+ * Returns every way in which a client can connect.
+ * @param touch writes the text "touched" to a database
+ */
 export function waysIn(touch: (database: string) => Promise<unknown>): Record<string, Way> {
   return {
     'wire protocol': wire,
@@ -167,7 +182,8 @@ export function waysIn(touch: (database: string) => Promise<unknown>): Record<st
     'change feed': subscription('changes?initial=rows', touch),
     'resumed TLS 1.2': resumed('TLSv1.2'),
     'resumed TLS 1.3': resumed('TLSv1.3'),
-    // These come last, because a stream lasts only ten seconds without a request.
+    // List the HTTP streams last, so that the test opens them last, because a stream expires after
+    // ten idle seconds.
     'HTTP stream': stream('server'),
     'forwarded stream': stream('other'),
   };

@@ -7,7 +7,7 @@ const read = (list: number, ...values: number[]): Step => ({ kind: 'read', list,
 
 let now = 0;
 
-/** Transactions that all run at the same time. */
+/** Returns transactions that all run concurrently. */
 function atOnce(...all: Step[][]): Transaction[] {
   now += 10;
   return all.map((steps) => ({ outcome: 'committed', begunAt: now, endedAt: now + 9, steps }));
@@ -35,7 +35,8 @@ t.test('a write without an answer may have happened, also late', async (t) => {
   t.match(violationsOf([lost, ...afterwards(read(1, 1)), ...afterwards(read(1))]), [/no order/]);
 });
 
-// The names are those of Adya, "Weak Consistency" (1999), and of Kingsbury and Alvaro.
+// Histories that the checker must reject, each with a pattern for its message. The anomaly names
+// come from Adya, "Weak Consistency" (1999), and from Kingsbury and Alvaro.
 const anomalies: Readonly<Record<string, readonly [Transaction[], RegExp]>> = {
   'a lost write': [[...afterwards(append(1, 1)), ...afterwards(read(1))], /no order/],
   'a value twice': [[...afterwards(append(1, 1)), ...afterwards(read(1, 1, 1))], /doubled/],

@@ -2,8 +2,9 @@ import { cyclesOf, type Edge } from './cycles.ts';
 import { describeStep, type Transaction } from './history.ts';
 
 /**
- * Looks for an order in which the transactions could have run one after the other, each between its begin and its end. Returns why there
- * is none: one sentence for each violation. An empty result means that the history is strictly serializable, as far as its reads show.
+ * Searches for a serial order of the transactions that is consistent with their start and end
+ * times. Returns one sentence for each violation that rules such an order out. An empty result
+ * means that the history is strictly serializable, as far as its reads can show.
  */
 export function violationsOf(history: readonly Transaction[]): string[] {
   const checked = new CheckedHistory(history);
@@ -12,14 +13,14 @@ export function violationsOf(history: readonly Transaction[]): string[] {
 
 class CheckedHistory {
   readonly violations: string[] = [];
-  /** The transaction that has appended a value: its place in the history. */
+  /** Maps each value to the history index of the transaction that appended it. */
   readonly #writers = new Map<number, number>();
   /** The values of each list, in the order in which they were appended. */
   readonly #orders = new Map<number, readonly number[]>();
   readonly #history: readonly Transaction[];
-  /** The values of each list that were certainly appended, and that nobody has read. */
+  /** The values in each list that were definitely appended but never read. */
   readonly #unseen = new Map<number, number[]>();
-  /** Transactions whose effect somebody has seen, or that have succeeded. */
+  /** The transactions that succeeded, or whose effects were observed. */
   readonly #happened = new Set<number>();
 
   constructor(history: readonly Transaction[]) {
@@ -34,7 +35,7 @@ class CheckedHistory {
     this.#findUnseen();
   }
 
-  /** Describes cycles of "must have run before". */
+  /** Describes the cycles in the dependency graph. */
   cycles(): string[] {
     return cyclesOf(this.#edges(), this.#timesOf()).map((cycle) => {
       const lines = cycle.map(({ from, to, why }) => {
@@ -44,7 +45,10 @@ class CheckedHistory {
     });
   }
 
-  /** The longest read of a list has all values of the others. */
+  /**
+   * Determines the order of the values in each list from the longest read of that list, since every
+   * other read must be a prefix of it.
+   */
   #findOrders(): void {
     for (const at of this.#happened) {
       for (const step of this.#history[at]?.steps ?? []) {
@@ -128,7 +132,10 @@ class CheckedHistory {
     return edges;
   }
 
-  /** Begin and end of the transactions that have happened. One without an answer may happen at any later time. */
+  /**
+   * Returns the start and end times of the transactions that took effect. One without a response
+   * may take effect at any later time.
+   */
   #timesOf(): Map<number, { begunAt: number; endedAt: number }> {
     return new Map(
       Array.from(this.#happened, (at) => {

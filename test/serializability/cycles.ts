@@ -5,18 +5,26 @@ export interface Edge {
   readonly why: string;
 }
 
-/** When each transaction began and ended. One that ended before another began must have run before it. */
+/**
+ * When each transaction began and ended. One that ended before another began must have run before
+ * it.
+ */
 export type Times = ReadonlyMap<number, { readonly begunAt: number; readonly endedAt: number }>;
 
-/** Cycles of transactions, each of which must have run before the next. Finds at least one if there is any. */
+/**
+ * Finds cycles of transactions in which each must have run before the next, which no serial order
+ * can satisfy. It may not find all cycles, but finds at least one if any exists.
+ */
 export function cyclesOf(edges: readonly Edge[], times: Times): Edge[][] {
   const graph = new Graph(edges, times);
   return graph.components().map((nodes) => graph.cycleIn(nodes));
 }
 
 /**
- * All pairs of transactions of which one ended before the other began would be too many edges. So each end is a node of its own, which leads
- * to the next end. A transaction that begins follows the last end before.
+ * The graph of which transactions must have run before which. An edge for every pair of
+ * transactions that are ordered in real time would make it too large. Instead, each end time is a
+ * separate node (a time node). A transaction points to its end time, each end time points to the
+ * next one, and the last end time before a transaction's start points to that transaction.
  */
 class Graph {
   readonly #edges = new Map<number, Edge[]>();
@@ -26,7 +34,10 @@ class Graph {
     this.#addTimes(times);
   }
 
-  /** Strongly connected components of more than one node (Tarjan 1972), without recursion. */
+  /**
+   * Finds the strongly connected components with more than one node (Tarjan 1972), without
+   * recursion.
+   */
   components(): Set<number>[] {
     const found: Set<number>[] = [];
     const numbers = new Map<number, number>();
@@ -66,7 +77,10 @@ class Graph {
     return found;
   }
 
-  /** A shortest cycle through one of the transactions, with the nodes for times left out. */
+  /**
+   * Finds a shortest cycle through one of the transactions in a strongly connected component. The
+   * result omits the auxiliary nodes that stand for end times.
+   */
   cycleIn(nodes: ReadonlySet<number>): Edge[] {
     const start = Math.max(...nodes);
     const cameBy = new Map<number, Edge>();
@@ -94,7 +108,10 @@ class Graph {
     else known.push(edge);
   }
 
-  /** The nodes for ends have negative numbers: -1 is the first end. */
+  /**
+   * Adds an auxiliary node for each transaction's end time. These nodes have negative numbers,
+   * starting with -1 for the earliest end time.
+   */
   #addTimes(times: Times): void {
     const ends = [...times]
       .filter(([, { endedAt }]) => endedAt < Infinity)
@@ -113,7 +130,10 @@ class Graph {
   }
 }
 
-/** Joins the edges over nodes for times: only transactions stay. */
+/**
+ * Merges the edges that pass through the auxiliary end-time nodes, so that the cycle consists only
+ * of transactions.
+ */
 function withoutTimes(cycle: readonly Edge[]): Edge[] {
   const first = cycle.findIndex(({ from }) => from >= 0);
   const joined: Edge[] = [];

@@ -1,6 +1,7 @@
 /**
- * A history of transactions on lists. Each transaction appends values to lists, and reads lists. Every value is appended once in the whole
- * history. So a read shows which transactions came before it, and in which order. Kingsbury and Alvaro describe this method ("Elle", 2020).
+ * A history of transactions that append values to lists and read lists. Every value is unique
+ * across the history, so a read reveals which transactions preceded it, and in what order.
+ * Kingsbury and Alvaro describe this method ("Elle", 2020).
  */
 
 export type Step =
@@ -8,17 +9,20 @@ export type Step =
   | { readonly kind: 'read'; readonly list: number; readonly values: readonly number[] };
 
 export interface Transaction {
-  /** `unknown`: the client got no answer. It may have been executed, or will be. */
+  /**
+   * `unknown` means that the client received no response. The transaction may have been executed
+   * already, or may be executed later.
+   */
   readonly outcome: 'committed' | 'failed' | 'unknown';
   readonly begunAt: number;
-  /** When the client had the answer. */
+  /** When the client received the response. */
   readonly endedAt: number;
   readonly steps: readonly Step[];
-  /** For the description of a violation. */
+  /** Identifies the client in the description of a violation. */
   readonly client?: string;
 }
 
-/** A step as text: `append 7 to list 3`. */
+/** Formats a step, for example as `append 7 to list 3`. */
 export function describeStep(step: Step): string {
   if (step.kind === 'append') return `append ${step.value} to list ${step.list}`;
   const { list, values } = step;

@@ -3,10 +3,10 @@ import { NoAnswer, type SqlConnection, WireFailure } from '../support/sql-connec
 import { connectToLeader } from './clients.ts';
 import { BrokenRule, rules, type Sql, tryRule } from './rules.ts';
 
-/** Two clients for each rule, on real servers. */
+/** Runs two clients for each invariant in rules.ts against real servers. */
 export class RuleClients {
   readonly broken: string[] = [];
-  /** The rules of which a transaction has committed. */
+  /** The rules for which at least one transaction has committed. */
   readonly kept = new Set<string>();
   readonly outcomes = { committed: 0, refused: 0, conflict: 0 };
   readonly #ports: () => readonly number[];

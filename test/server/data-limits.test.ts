@@ -6,7 +6,7 @@ const insertOf = (rows: number): string =>
   `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n WHERE i < ${rows})
     INSERT INTO t(b) SELECT randomblob(3900) FROM n`;
 
-/** Inserts rows of a page each until the server refuses one, and returns its error. */
+/** Inserts page-sized rows until the server rejects one, and returns the error. */
 async function fill(database: Database, rows: number): Promise<unknown> {
   for (;;) {
     try {

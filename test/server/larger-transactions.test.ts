@@ -8,7 +8,10 @@ import { smallFileSystem } from '../support/small-file-system.ts';
 t.setTimeout(600_000);
 
 const rows = 6000;
-/** The database takes 24 MiB. Of a transaction 4 MiB are in memory at a time. */
+/**
+ * Give the server less memory than the table needs: its 6000 page-sized rows take about 24 MiB.
+ * With a cache this small, a transaction that changes more than 4 MiB spills to disk.
+ */
 const flags = ['--memory', '16MiB'];
 
 const numbers = (count: number): string =>
@@ -17,7 +20,7 @@ const numbers = (count: number): string =>
 /** Starts a server, and opens a database with a table `t`. */
 async function open(directory: string): Promise<{ daemon: DaemonOf; database: Database }> {
   const daemon = await startDaemon({ directory, flags });
-  // SQL threads have a low priority, so other tests can hold a long statement up for minutes.
+  // SQL threads have a low priority, so other tests can delay a long statement by minutes.
   const database = await connect({
     servers: [daemon.address],
     database: 'd',

@@ -8,10 +8,13 @@ import type { ServerProcess } from '../support/server-process.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
-/** The beginning of a statement that never ends by itself. Other requests are answered only when they do not wait for it. */
+/**
+ * The prefix of a query that never finishes. If another request completes while this query runs,
+ * the query cannot have blocked it.
+ */
 const endless = 'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n)';
 
-/** A connection with database `one`, which has a table `t`. */
+/** Opens a connection to the database `one`, which has a table `t`. */
 async function opened(t: Test, daemon: ServerProcess): Promise<WireConnection> {
   const client = await WireConnection.connect(daemon.port);
   t.teardown(() => client.destroy());
@@ -60,7 +63,8 @@ t.test('no thread has a priority at which it would starve beside other programs'
       const fields = readFileSync(`${tasks}/${thread}/stat`, 'latin1').split(') ')[1]?.split(' ');
       return { ticks: Number(fields?.[11]), nice: Number(fields?.[16]) };
     });
-  // A tick is 10 ms of CPU time. V8's threads have the nice value 10.
+  // Matches a thread that has used more than 600 ms of CPU time (60 ticks of 10 ms) at a lowered
+  // priority. Nice value 10 is excluded, because V8's own background threads use it.
   const isLongStatement = ({ nice, ticks }: { nice: number; ticks: number }) =>
     ticks > 60 && nice !== 0 && nice !== 10;
   await until(

@@ -1,4 +1,6 @@
-/** A server loads this first, on each thread. Then it is as under a service manager that forbids setpriority(2). */
+/**
+ * Preloading this module on every thread simulates a service manager that forbids setpriority(2).
+ */
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 

@@ -7,7 +7,7 @@ import { connect } from '../../packages/client/src/index.ts';
 import { run } from '../../src/cli/main.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 
-/** The ids of the user and the group "nobody" on most systems. They need not exist. */
+/** The user and group ids of "nobody" on most systems. They need not exist. */
 const [uid, gid] = [65_534, 65_533];
 const isRoot = process.getuid?.() === 0;
 
@@ -20,7 +20,8 @@ t.test(
     chownSync(directory, uid, gid);
     const filesOfOthers = (): string[] =>
       readdirSync(directory).filter((name) => {
-        // The next start removes unfinished files, so their owner does not matter.
+        // Skip temporary files. The server removes them at its next start, so their owner does not
+        // matter.
         if (name.startsWith('tmp-')) return false;
         const owner = lstatSync(join(directory, name));
         return owner.uid !== uid || owner.gid !== gid;

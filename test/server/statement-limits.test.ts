@@ -11,7 +11,7 @@ const flags = [
   ...['--max-transaction-pages', '200'],
 ];
 
-/** Statements that reach a limit, and the end of the message that their clients get. */
+/** Statements that hit a limit, each with the end of its error message. */
 const excessive = {
   [`${numbers}) SELECT count(*) FROM n`]: '--statement-timeout',
   'SELECT length(hex(zeroblob(30000000)))': '--max-value-size',

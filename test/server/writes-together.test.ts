@@ -12,7 +12,7 @@ const rows = 20_000;
 const numbers = `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${rows})`;
 
 t.test('no write is lost when long and short ones run together', async (t) => {
-  // Some pages of the long writes go to the disk.
+  // With this little memory, some pages of the long writes spill to disk.
   const server = await daemonFor(t, ['--memory', '24MiB']);
   const open = () => connect({ servers: [server.address], database: 'd', connections: 1 });
   const database = await open();

@@ -1,4 +1,6 @@
-/** The rules of docs/transactions.md in the front ends that keep a session for their client. */
+/**
+ * Tests the rules of docs/transactions.md in the front ends that keep a session for their client.
+ */
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
@@ -32,7 +34,10 @@ async function kill() {
   await ask(`http://${daemon.address}/api/sessions/${id}/kill`, '');
 }
 
-/** Each opens a session, and returns a function that runs a statement and gives `ok` or the message of its error. */
+/**
+ * Each entry opens a session, and returns a function that runs a statement and returns `ok` or the
+ * error message.
+ */
 const frontEnds = {
   async 'a stream of libSQL'() {
     const stream = new LibsqlStream(url);
@@ -56,7 +61,10 @@ const runnerOf = (queries) => (sql) =>
     (error) => error.message,
   );
 
-/** Each makes the server abort the transaction, and returns the answer of the statement that finds out. */
+/**
+ * Each entry makes the server abort the transaction, and returns the response to the statement that
+ * detects it.
+ */
 const aborts = {
   'a conflict': (run) => conflict().then(() => run('INSERT INTO log VALUES (1)')),
   'an operator': (run) => kill().then(() => run(credit)),

@@ -1,17 +1,20 @@
 import type { Entry } from '../../src/raft/types.ts';
 
-/** A hash of a log up to one entry: equal chains mean equal logs. Two words of 32 bits. */
+/**
+ * A running hash of a log up to some entry, in two 32-bit words. Two logs with the same running
+ * hash are taken to be identical.
+ */
 export interface Chain {
   readonly low: number;
   readonly high: number;
 }
 
-/** The chain of an empty log. */
+/** The running hash of an empty log. */
 export const emptyChain: Chain = { low: 0x811c9dc5, high: 0x2f72b421 };
 
 const typeNumbers: Readonly<Record<Entry['type'], number>> = { command: 1, barrier: 2, change: 3 };
 
-/** The chain after one more entry. */
+/** Returns the running hash that results from appending `entry`. */
 export function extendChain(chain: Chain, entry: Entry): Chain {
   let low = mix(chain.low, entry.index);
   let high = mix(chain.high, entry.term * 4 + typeNumbers[entry.type]);
@@ -27,7 +30,7 @@ export function sameChain(a: Chain, b: Chain): boolean {
   return a.low === b.low && a.high === b.high;
 }
 
-/** Adds a number to a hash. */
+/** Mixes a number into a hash. */
 export function mix(hash: number, value: number): number {
   let mixed = Math.imul(hash ^ value, 0x9e3779b1);
   mixed ^= mixed >>> 15;

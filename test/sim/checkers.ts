@@ -10,49 +10,59 @@ import { Violation } from './violation.ts';
 
 interface Committed {
   readonly entry: MirrorEntry;
-  /** The lowest term of a leader that applied the entry; infinity while only followers have. */
+  /**
+   * The lowest term in which a leader applied the entry, or infinity if only followers have applied
+   * it.
+   */
   inTerm: number;
 }
 
 /**
- * Checks the rules of consensus at every event of a simulated cluster, and throws a Violation when one is broken:
- * - the safety properties in figure 3 of the Raft paper: election safety, log matching, leader completeness and state
- *   machine safety;
- * - a committed entry is durable on a majority of the voters;
- * - after a crash a disk still holds everything that it reported as durable.
+ * Checks the consensus invariants after every event in a simulated cluster, and throws a
+ * `Violation` if one does not hold:
+ * - The safety properties in figure 3 of the Raft paper: election safety, log matching, leader
+ *   completeness and state machine safety.
+ * - A committed entry is durable on a majority of the voters.
+ * - After a crash, a disk still holds everything that it reported as durable.
  */
 export class Checkers {
   readonly #servers = new Map<ServerId, ServerRecord>();
   /** The leader of each term. */
   readonly #leaders = new Map<number, ServerId>();
-  /** Every entry ever written, by `entryKey`: the chain that ends with the entry, and the chain before it. */
+  /**
+   * For every entry ever written, the running hash of the log up to that entry (`chain`) and up to
+   * its predecessor (`before`), keyed by `entryKey`.
+   */
   readonly #written = new Map<number, { chain: Chain; before: Chain }>();
-  /** The candidate that a server voted for, by server and term. Durable votes only. */
+  /** The durable votes, keyed by voter and term. */
   readonly #votes = new Map<string, ServerId>();
-  /** Committed entries by index. Index 0 stands for the empty log. */
+  /** The committed entries by index. Index 0 represents the empty log. */
   readonly #committed: Committed[] = [
     { entry: { index: 0, term: 0, chain: emptyChain }, inTerm: 0 },
   ];
   #acknowledgedIndex = 0;
-  /** The state of a state machine after the entry at an index. */
+  /** The state machine's state after each index. */
   readonly #states = new Map<number, string>();
 
-  /** The newest committed entry. */
+  /** The index of the last committed entry. */
   get committedIndex(): number {
     return this.#committed.length - 1;
   }
 
-  /** The newest entry whose client knows that it is committed. */
+  /** The index of the last entry that was acknowledged to its client. */
   get acknowledgedIndex(): number {
     return this.#acknowledgedIndex;
   }
 
-  /** How many terms had a leader. */
+  /** The number of terms that had a leader. */
   get leaders(): number {
     return this.#leaders.size;
   }
 
-  /** A server has read its disk at its start. Every durable entry must be there, and no entry that was never written. */
+  /**
+   * Called when a server has loaded its state from disk. Every durable entry must be present, and
+   * every loaded entry must have been written.
+   */
   loaded(id: ServerId, { vote, snapshot, entries }: Loaded): void {
     const before = this.#servers.get(id);
     const log = new LogMirror();
@@ -80,7 +90,7 @@ export class Checkers {
     });
   }
 
-  /** A server hands a write to its disk. */
+  /** Called when a server submits a write to its disk. */
   persisting(id: ServerId, write: Persist): void {
     const host = this.#host(id);
     if (write.vote !== undefined) this.#checkVote(id, write.vote);
@@ -113,8 +123,8 @@ export class Checkers {
   }
 
   /**
-   * A server sends a message. Votes, terms and entries that the message speaks of must be durable: "updated on stable
-   * storage before responding to RPCs" (Raft paper, figure 2).
+   * Called when a server sends a message. The votes, terms and entries that the message refers to
+   * must be durable: "updated on stable storage before responding to RPCs" (Raft paper, figure 2).
    */
   sending(id: ServerId, to: ServerId, message: PeerMessage): void {
     const host = this.#host(id);
@@ -135,7 +145,7 @@ export class Checkers {
     }
   }
 
-  /** A write is durable now. */
+  /** Called when a write has become durable. */
   persisted(id: ServerId, write: number): void {
     const host = this.#host(id);
     const next = host.issued.shift();
@@ -150,7 +160,7 @@ export class Checkers {
     for (const entry of next.appended) host.durable.push(entry);
   }
 
-  /** A snapshot that a server took of its own state machine is durable now. */
+  /** Called when a snapshot that a server took of its own state machine has become durable. */
   snapshotWritten(id: ServerId, meta: SnapshotMeta): void {
     this.#base(meta);
     const host = this.#host(id);
@@ -161,7 +171,7 @@ export class Checkers {
     host.durableSnapshot = Math.max(host.durableSnapshot, meta.index);
   }
 
-  /** Raft hands committed entries to the state machine of a server. */
+  /** Called when Raft passes committed entries to a server's state machine. */
   applied(id: ServerId, entries: readonly Applied[]): void {
     const host = this.#host(id);
     for (const { entry } of entries) {
@@ -180,7 +190,7 @@ export class Checkers {
     }
   }
 
-  /** The clients that proposed these entries are about to learn that they are committed. */
+  /** Called just before these entries are acknowledged to the clients that proposed them. */
   acknowledged(entries: readonly Applied[]): void {
     for (const { entry, ticket } of entries) {
       if (ticket === undefined || entry.index <= this.#acknowledgedIndex) continue;
@@ -191,11 +201,12 @@ export class Checkers {
     }
   }
 
-  /** A server's state in Raft, its term or its configuration changed. */
+  /** Called when a server's Raft state, term or configuration changes. */
   transition(id: ServerId, transition: Transition): void {
     const host = this.#host(id);
     host.transition = transition;
-    // No simulated disk loses what it has acknowledged.
+    // Simulated disks never lose acknowledged writes, so no server should ever find that its log
+    // contradicts the cluster's.
     if (transition.contradiction)
       throw new Violation(`${id} withdraws: ${transition.contradiction.why}`);
     if (!transition.transferring) host.handedOverIn = undefined;
@@ -226,8 +237,8 @@ export class Checkers {
   }
 
   /**
-   * Whether `image` equals the state of the other servers after the entry at `index`. The first server that reports its
-   * state at an index decides what the others are compared with.
+   * Returns whether `image` matches the other servers' state at `index`. The first state that is
+   * reported for an index becomes the reference.
    */
   isStateOf(index: number, image: string): boolean {
     const known = this.#states.get(index);
@@ -235,7 +246,7 @@ export class Checkers {
     return known === undefined || known === image;
   }
 
-  /** The chain of all committed entries up to `index`. */
+  /** Returns the running hash of the committed entries up to `index`. */
   committedChain(index: number): Chain | undefined {
     return this.#committed[index]?.entry.chain;
   }
@@ -258,7 +269,8 @@ export class Checkers {
     }
     this.#committed.push({ entry: own, inTerm });
     this.#checkDurable(id, host, own);
-    // "Only log entries from the leader's current term are committed by counting replicas" (section 5.4.2).
+    // "Only log entries from the leader's current term are committed by counting replicas" (section
+    // 5.4.2).
     if (leads && isNewest && own.term !== inTerm) {
       throw new Violation(
         `${id} commits ${own.index}/${own.term} by counting replicas in term ${inTerm}`,
@@ -267,8 +279,9 @@ export class Checkers {
   }
 
   /**
-   * A leader starts a membership change only after two things are committed: the previous change, and an entry of the
-   * leader's own term (Raft dissertation, section 4.1, and its author's later note on single-server changes).
+   * Checks that a leader starts a membership change only after both the previous change and an
+   * entry of its own term have been committed (Raft dissertation, section 4.1, and the author's
+   * later note on single-server changes).
    */
   #checkChange(id: ServerId, { started, transition }: ServerRecord): void {
     if (transition?.state !== 'leader' || started === undefined) return;
@@ -277,14 +290,18 @@ export class Checkers {
     if (before > this.committedIndex) {
       throw new Violation(`${id} starts change ${index} while change ${before} is not committed`);
     }
-    // Entries of later terms do not count: another server may already lead a later term and commit there.
+    // Find the newest committed entry up to this leader's term. Entries from later terms are
+    // ignored, because a newer leader may already have committed some.
     const newest = this.#committed.findLast(({ entry }) => entry.term <= term);
     if (newest?.entry.term !== term) {
       throw new Violation(`${id} starts change ${index}; nothing of term ${term} is committed`);
     }
   }
 
-  /** "A log entry is committed once the leader has replicated it on a majority of the servers" (section 5.3). */
+  /**
+   * "A log entry is committed once the leader has replicated it on a majority of the servers"
+   * (section 5.3).
+   */
   #checkDurable(id: ServerId, host: ServerRecord, entry: MirrorEntry): void {
     const { transition } = host;
     if (transition?.state !== 'leader') return;
@@ -310,14 +327,18 @@ export class Checkers {
     throw new Violation(`${id} votes for ${known} and for ${votedFor} in term ${term}`);
   }
 
-  /** Remembers a durable vote. A vote that a crash kept from the disk was never sent, so it does not count. */
+  /**
+   * Records a durable vote. A vote that was lost in a crash before reaching the disk was never
+   * sent, so it does not count.
+   */
   #stored(id: ServerId, { term, votedFor }: Vote): void {
     if (votedFor !== undefined) this.#votes.set(`${id} ${term}`, votedFor);
   }
 
   /**
-   * Appends an entry to a mirror. "If two logs contain an entry with the same index and term, then the logs are identical
-   * in all entries up through the given index" (figure 3).
+   * Appends an entry to the checker's copy of a log. "If two logs contain an entry with the same
+   * index and term, then the logs are identical in all entries up through the given index" (figure
+   * 3).
    */
   #push(log: LogMirror, entry: Entry, mayBeNew: boolean): MirrorEntry {
     const before = log.at(log.lastIndex)?.chain ?? emptyChain;
@@ -334,14 +355,20 @@ export class Checkers {
     return own;
   }
 
-  /** The base of a log whose oldest entry is `entry`. */
+  /**
+   * Reconstructs the index and running hash of the entry that precedes `entry`, for a compacted log
+   * that starts with `entry`.
+   */
   #before(entry: Entry): MirrorEntry {
     const known = this.#written.get(entryKey(entry));
     if (known === undefined) throw neverWritten(entry);
     return { index: entry.index - 1, term: 0, chain: known.before };
   }
 
-  /** The entry that a snapshot ends with. It must be committed, and have the term that the snapshot names. */
+  /**
+   * Returns the last entry that a snapshot covers, which must be committed and have the snapshot's
+   * term.
+   */
   #base({ index, term }: SnapshotMeta): MirrorEntry {
     const committed = this.#committed[index]?.entry;
     if (committed === undefined) throw new Violation(`a snapshot of uncommitted entry ${index}`);
@@ -351,7 +378,7 @@ export class Checkers {
     return committed;
   }
 
-  /** The configuration in a snapshot, as an entry of a log. */
+  /** Returns a snapshot's configuration in the form of a log entry. */
   #changeIn({ configuration, configurationIndex }: SnapshotMeta): MirrorEntry {
     const members = membersOf(configuration);
     return { index: configurationIndex, term: 0, chain: emptyChain, members };

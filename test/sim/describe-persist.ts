@@ -15,7 +15,7 @@ const noEffects = {
   ignored: undefined,
 } as const;
 
-/** What a server writes, for the trace. */
+/** Formats a disk write for the trace. */
 export function describePersist(write: Persist): string {
   return describeEffects({ ...noEffects, persist: write }).join('; ');
 }

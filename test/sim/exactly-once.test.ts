@@ -4,7 +4,7 @@ import type { RequestMessage } from '../../packages/client/src/index.ts';
 import { numberSetting } from '../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
-/** How many clusters the test runs. */
+/** The number of clusters to simulate. */
 const seeds = numberSetting('SIM_ONCE_SEEDS', { short: 10, full: 15, nightly: 40 });
 
 t.setTimeout(300_000);

@@ -16,7 +16,10 @@ diskConformance(t, 'simulated', async () => ({
   real: false,
 }));
 
-/** Runs `work` on many disks, crashes them, and returns each different content of /data/a once, sorted. */
+/**
+ * Runs `work` on many disks, crashes them, and returns the distinct contents of /data/a in sorted
+ * order.
+ */
 async function outcomes(
   work: (disk: Disk) => Promise<void>,
   how: 'crash' | 'kill' = 'crash',

@@ -5,14 +5,14 @@ import type { Disk, LogFile, ReadableFile, WritableFile } from '../../src/storag
 import { DiskFullError } from '../../src/storage/errors.ts';
 import { FaultyFile, type WriteUnderWay } from './faulty-file.ts';
 
-/** How the simulated disk behaves. */
+/** The simulated disk's directories and latency. */
 export interface DiskOptions {
   readonly directories: readonly string[];
   readonly minLatencyMs: number;
   readonly maxLatencyMs: number;
 }
 
-/** A change of a directory that is not synced. A crash keeps or loses the whole change. */
+/** An unsynced directory change. A crash keeps or loses it atomically. */
 type NameChange =
   | { readonly kind: 'put'; readonly path: string; readonly file: FaultyFile }
   | { readonly kind: 'remove'; readonly path: string }
@@ -28,13 +28,13 @@ interface DurableWrite extends WriteUnderWay {
 }
 
 /**
- * A disk in memory that keeps after a crash only what a real disk guarantees:
- * - durable writes that completed;
- * - writes before a `sync` of the file;
- * - names before a sync of their directory.
+ * An in-memory disk that guarantees only what a real disk does. These survive a crash:
+ * - completed durable writes;
+ * - writes made before a `sync` of the file;
+ * - directory entries changed before a sync of their directory.
  *
- * The random source decides how much of everything else survives. Operations take time on `clock`. A crash during an
- * operation may come before or after its effect. A sync covers only changes that were made before it was called.
+ * How much else survives is random. Operations take time on `clock`, and one that is interrupted by
+ * a crash may or may not take effect. A sync covers only the changes made before it was called.
  */
 export class FaultyDisk implements Disk {
   readonly #clock: Clock;
@@ -43,18 +43,21 @@ export class FaultyDisk implements Disk {
   readonly #directories: ReadonlySet<string>;
   #live = new Map<string, FaultyFile>();
   readonly #durable = new Map<string, FaultyFile>();
-  /** The changes since the last sync of their directory, oldest first. */
+  /** The unsynced directory changes, oldest first. */
   #changes: NameChange[] = [];
   readonly #underWay = new Set<DurableWrite>();
-  /** Counts the crashes: an operation that started before the last crash never completes. */
+  /** Incremented on each crash. An operation that started before the last crash never completes. */
   #life = 0;
-  /** The buffers of the running process. */
+  /** The buffers that the running process has allocated. */
   #memory: Buffer[] = [];
-  /** Called just before a name changes. */
+  /** Called just before a directory entry changes. */
   onChange: (change: NameChange) => void = () => {};
-  /** `full`: writes fail. `broken`: writes and syncs fail. Undefined: all is well. */
+  /**
+   * The injected fault, if any. `full` makes writes fail, and `broken` makes both writes and syncs
+   * fail.
+   */
   fault: 'full' | 'broken' | undefined;
-  /** Makes every durable write and every sync of a file slower. */
+  /** Latency added to every durable write and file sync. */
   extraLatencyMs = 0;
 
   constructor(clock: Clock, random: Random, options: DiskOptions) {
@@ -64,7 +67,7 @@ export class FaultyDisk implements Disk {
     this.#directories = new Set(options.directories);
   }
 
-  /** A power cut: bytes and names that were not synced may be lost. */
+  /** Simulates a power cut, in which unsynced data and directory entries may be lost. */
   crash(): void {
     this.#endLife();
     const files = new Set([...this.#live.values(), ...this.#durable.values()]);
@@ -78,7 +81,10 @@ export class FaultyDisk implements Disk {
     this.fault = undefined;
   }
 
-  /** The process is killed: everything that it wrote stays visible, but a later power cut may still take it. */
+  /**
+   * Simulates killing the process. Its writes remain visible, but may still be lost in a later
+   * power cut.
+   */
   kill(): void {
     this.#endLife();
     for (const { file, bytes, offset } of this.#underWay) {
@@ -92,7 +98,7 @@ export class FaultyDisk implements Disk {
     return [...this.#live.keys()];
   }
 
-  /** The file at a path. */
+  /** Returns the file at `path`, or throws ENOENT. */
   file(path: string): FaultyFile {
     const file = this.#live.get(path);
     if (file === undefined) throw failure('ENOENT', path);
@@ -218,7 +224,10 @@ export class FaultyDisk implements Disk {
     apply(this.#live, change);
   }
 
-  /** A power cut loses the newest changes, as file systems with a journal do, or any changes, as others do. */
+  /**
+   * Drops unsynced directory changes: either the most recent ones, like a journaling file system,
+   * or an arbitrary subset, like other file systems.
+   */
   #loseChanges(): void {
     const inOrder = this.#random.int(0, 1) === 1;
     const kept = this.#random.int(0, this.#changes.length);
@@ -228,7 +237,7 @@ export class FaultyDisk implements Disk {
     this.#changes = [];
   }
 
-  /** Throws if the disk is full or broken. For operations that may need space. */
+  /** Throws if the disk is full or broken. Called by operations that may allocate space. */
   #checkFault(path: string): void {
     if (this.fault === 'full') throw new DiskFullError(path, failure('ENOSPC', path));
     this.#checkBroken(path);
@@ -238,7 +247,7 @@ export class FaultyDisk implements Disk {
     if (this.fault === 'broken') throw failure('EIO', path);
   }
 
-  /** Resolves after some simulated time; never after a crash. */
+  /** Resolves after a simulated delay, or never if the disk crashes first. */
   #takeTime(extraMs = 0): Promise<void> {
     const { minLatencyMs, maxLatencyMs } = this.#options;
     const microseconds = this.#random.int(minLatencyMs * 1000, maxLatencyMs * 1000);
@@ -251,7 +260,10 @@ export class FaultyDisk implements Disk {
   }
 }
 
-/** Buffers of processes that have ended, to be used again: one run starts thousands of processes. */
+/**
+ * Buffers that belonged to simulated processes that have exited. They are pooled for reuse, because
+ * one simulation starts thousands of processes.
+ */
 const freeMemory: Buffer[] = [];
 
 function takeMemory(sizeBytes: number): Buffer {

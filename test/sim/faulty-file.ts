@@ -1,24 +1,31 @@
 import type { Random } from '../../src/base/random.ts';
 
-/** A crash never tears a sector. Sectors are smaller than the blocks of the log, so that a crash can tear a block. */
+/** Sector writes are atomic. Sectors are smaller than log blocks, so a crash can tear a block. */
 const SECTOR_BYTES = 512;
 
-/** A write that the device has not completed. */
+/** An in-flight write. */
 export interface WriteUnderWay {
   readonly offset: number;
   readonly bytes: Uint8Array;
 }
 
-/** A change that readers see and that is not synced. A `certain` change survives a crash, in its place in the order. */
+/**
+ * A change to a file that is visible to readers but not yet synced. A write marked `certain` was
+ * made with `writeDurably`, so it always survives a crash. It is queued with the others only to
+ * preserve their order.
+ */
 type Change =
   | (WriteUnderWay & { readonly kind: 'write'; readonly certain: boolean })
   | { readonly kind: 'resize'; readonly sizeBytes: number };
 
-/** A file of the simulated disk. It keeps two contents: the one that readers see, and the one that is durable. */
+/**
+ * A file on the simulated disk. It tracks the content that readers see separately from the durable
+ * content.
+ */
 export class FaultyFile {
   #live = new Content();
   readonly #durable = new Content();
-  /** Oldest first. */
+  /** The unsynced changes, oldest first. */
   #unsynced: Change[] = [];
   #changes = 0;
 
@@ -26,7 +33,9 @@ export class FaultyFile {
     return this.#live.sizeBytes;
   }
 
-  /** The number of changes since the file was created. A sync that starts now makes these durable. */
+  /**
+   * The number of changes since the file was created. A sync that starts now covers all of them.
+   */
   get changes(): number {
     return this.#changes;
   }
@@ -35,13 +44,13 @@ export class FaultyFile {
     return this.#live.read(target, offset);
   }
 
-  /** Readers see the bytes at once. The bytes are durable after the next `sync`. */
+  /** Writes bytes that are visible immediately, but durable only after the next `sync`. */
   write(bytes: Uint8Array, offset: number): void {
     this.#live.put(bytes, offset);
     this.#later({ kind: 'write', offset, bytes: bytes.slice(), certain: false });
   }
 
-  /** Makes these bytes durable, and no earlier write. */
+  /** Writes bytes durably, without flushing earlier writes. */
   writeDurably(bytes: Uint8Array, offset: number): void {
     this.#live.put(bytes, offset);
     if (this.#unsynced.length === 0) this.#durable.put(bytes, offset);
@@ -53,7 +62,10 @@ export class FaultyFile {
     this.#later({ kind: 'resize', sizeBytes });
   }
 
-  /** Makes the oldest changes durable. @param changes the number of changes when the sync began */
+  /**
+   * Makes the changes that preceded the sync durable.
+   * @param changes the value of `changes` when the sync began
+   */
   sync(changes: number): void {
     const before = this.#changes - this.#unsynced.length;
     for (const change of this.#unsynced.splice(0, Math.max(0, changes - before))) {
@@ -61,7 +73,7 @@ export class FaultyFile {
     }
   }
 
-  /** A power cut: any sector of a write that was not synced may be lost. */
+  /** Simulates a power cut, in which any sector of an unsynced write may be lost. */
   crash(random: Random, underWay: WriteUnderWay | undefined): void {
     for (const change of this.#unsynced) {
       if (change.kind === 'write' && !change.certain) this.#tear(random, change);
@@ -72,7 +84,7 @@ export class FaultyFile {
     this.#live = this.#durable.copy();
   }
 
-  /** Flips one bit, for tests of damaged files. */
+  /** Flips one bit to simulate corruption. */
   flipBit(offset: number): void {
     this.#live.flipBit(offset);
     this.#durable.flipBit(offset);
@@ -83,7 +95,7 @@ export class FaultyFile {
     this.#changes++;
   }
 
-  /** Writes none, all or some of the sectors. */
+  /** Simulates a torn write by persisting none, some or all of its sectors. */
   #tear(random: Random, { offset, bytes }: WriteUnderWay): void {
     const chance = random.int(0, 3);
     for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
@@ -93,7 +105,7 @@ export class FaultyFile {
   }
 }
 
-/** The length of `bytes` without the zeros at the end. */
+/** Returns the length of `bytes` without trailing zeros. */
 function lengthWithoutZeros(bytes: Uint8Array): number {
   let end = bytes.length;
   if (bytes.byteOffset % 4 === 0 && end % 4 === 0) {
@@ -104,7 +116,7 @@ function lengthWithoutZeros(bytes: Uint8Array): number {
   return end;
 }
 
-/** The bytes of a file. Zeros at the end take no memory: new segments of the log are full of them. */
+/** A file's bytes. Trailing zeros are not stored, because new log segments are full of them. */
 class Content {
   #bytes = new Uint8Array(0);
   #used = 0;
@@ -131,7 +143,7 @@ class Content {
     this.sizeBytes = Math.max(this.sizeBytes, offset + bytes.length);
   }
 
-  /** Cuts the content, or appends zeros. */
+  /** Truncates the content, or extends it with zeros. */
   resize(sizeBytes: number): void {
     if (sizeBytes < this.#used) {
       this.#bytes.fill(0, sizeBytes, this.#used);

@@ -16,7 +16,6 @@ import type { SqlService } from './sql-service.ts';
 import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** What `FollowerReaders` works with. */
 export interface FollowerReadersDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
@@ -24,19 +23,21 @@ export interface FollowerReadersDependencies {
   readonly histories: Histories;
 }
 
-/** What a read has found. */
+/** The result of a read. */
 interface Found {
   readonly found: number | undefined;
 }
 
 const readers = 3;
 const maxThinkMs = 15;
-/** The longest delay between a client and a server, and between two servers. */
+/** The maximum delay between a client and a server, or between two servers. */
 const maxDelayMs = 5;
-/** The clock of a server may run slower than the clock of the world. */
+/**
+ * The lowest speed of a server's clock, as a fraction of the speed of the simulation's true time.
+ */
 const slowestClock = 0.94;
 
-/** Clients that read from servers that follow. Some of them accept old data. */
+/** Clients that read from followers. Some of them accept stale data. */
 export class FollowerReaders {
   readonly #deps: FollowerReadersDependencies;
   #stopped = false;
@@ -92,7 +93,10 @@ export class FollowerReaders {
     });
   }
 
-  /** Checks a read that has to find the newest value. */
+  /**
+   * Starts recording a read that must be linearizable, and returns the callback to call with its
+   * result.
+   */
   #newest(register: number): (value: Found | undefined) => void {
     const { clock, histories } = this.#deps;
     const begun = histories.begin('read', register, clock.now());
@@ -102,7 +106,11 @@ export class FollowerReaders {
     };
   }
 
-  /** Checks a read that may find an old value. It may also find one that the leader does not show yet. */
+  /**
+   * Returns a callback that checks the result of a read with bounded staleness: the value must not
+   * have been overwritten more than `maxAgeMs` before the read began. Such a read is allowed to see
+   * a value that is not yet visible on the leader.
+   */
   #oldest(register: number, maxAgeMs: number): (value: Found | undefined) => void {
     const { clock, histories } = this.#deps;
     const oldest = clock.now() - maxAgeMs;
@@ -113,7 +121,7 @@ export class FollowerReaders {
   }
 }
 
-/** Reads as a session of the gateway does on a server that follows. */
+/** Reads the way a gateway session does on a follower. */
 function* readAsGateway(
   service: RegisterMachine,
   task: Task,
@@ -161,8 +169,8 @@ function* refusing(steps: Steps, refused: () => void): Steps {
 }
 
 /**
- * Asks the leader that a host knows for its newest entry, as `NewestEntryQuestions` does. Questions and answers take time, and
- * some are lost.
+ * Returns a function that asks the host's known leader for its latest entry, as
+ * `NewestEntryQuestions` does. Requests and responses are delayed, and some are lost.
  */
 export function questionToLeader(
   clock: VirtualClock,
@@ -194,7 +202,7 @@ export function questionToLeader(
     });
 }
 
-/** The same for servers that have a gateway: the question is a request of the protocol. */
+/** Like `questionToLeader`, but sends a wire protocol request to the leader's gateway. */
 export async function askOverWire(
   clock: VirtualClock,
   random: Random,

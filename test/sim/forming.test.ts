@@ -2,7 +2,7 @@ import t from 'tap';
 import { numberSetting } from '../support/settings.ts';
 import { runForming } from './run-forming.ts';
 
-/** More than the 120 orders of five servers. */
+/** The default of 360 seeds covers each of the 120 start orders of five servers three times. */
 const SEEDS = numberSetting('FORMING_SEEDS', 360);
 
 for (const count of [1, 2, 3, 5]) {

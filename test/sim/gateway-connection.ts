@@ -6,7 +6,10 @@ import type { Host } from './host.ts';
 import type { SqlService } from './sql-service.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** The connection ended, or no answer came in time: the client does not know whether its request was executed. */
+/**
+ * The connection closed or the request timed out, so the client cannot tell whether it was
+ * executed.
+ */
 export class NoAnswer extends Error {
   override readonly name = 'NoAnswer';
 }
@@ -38,13 +41,19 @@ export class GatewayConnection {
     return this.#closed;
   }
 
-  /** Sends a request; resolves to its first response. @throws NoAnswer */
+  /**
+   * Sends a request and resolves to its first response.
+   * @throws NoAnswer
+   */
   async call(request: Buffer, timeoutMs: number): Promise<Response> {
     this.#link.send(request);
     return this.next(timeoutMs);
   }
 
-  /** The next response. @throws NoAnswer */
+  /**
+   * Waits for the next response.
+   * @throws NoAnswer
+   */
   async next(timeoutMs: number): Promise<Response> {
     if (this.#closed) throw new NoAnswer('closed');
     const ready = this.#ready.shift();
@@ -59,7 +68,7 @@ export class GatewayConnection {
     throw new NoAnswer('no answer');
   }
 
-  /** The client closes the connection. */
+  /** Closes the connection from the client's side. */
   hangUp(): void {
     if (this.#closed) return;
     this.#closed = true;

@@ -6,30 +6,32 @@ import type { Host } from './host.ts';
 import type { SqlService } from './sql-service.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** What a link is made of. */
 export interface GatewayLinkDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly host: Host<SqlService>;
   readonly maxDelayMs: number;
-  /** Called with the bytes of the server. */
+  /** Called with the bytes that the server sends. */
   readonly received: (bytes: Buffer) => void;
   /** Called when the server has closed the connection. */
   readonly ended: () => void;
 }
 
-/** Carries bytes between a client and the gateway of one server. They arrive in order, after a random delay. */
+/** Carries bytes between a client and a server's gateway, in order and with a random delay. */
 export class GatewayLink implements Output {
   readonly client = 'a simulated client';
   readonly bufferedBytes = 0;
   readonly #deps: GatewayLinkDependencies;
-  /** The run of the server's process that this connection belongs to. */
+  /**
+   * The host's `run` counter when this connection was opened. The counter changes when the server
+   * process exits or restarts, which ends the connection.
+   */
   readonly #run: number;
   #session: RequestLoop | undefined;
   #sentUntil = 0;
   #receivedUntil = 0;
 
-  /** @param first what the client sends at once */
+  /** @param first the bytes that the client sends immediately after connecting */
   constructor(deps: GatewayLinkDependencies, first: Buffer) {
     this.#deps = deps;
     this.#run = deps.host.run;
@@ -39,7 +41,7 @@ export class GatewayLink implements Output {
     });
   }
 
-  /** The process at the other end has ended. */
+  /** Whether the server process has exited. */
   get isDead(): boolean {
     return this.#deps.host.run !== this.#run;
   }
@@ -48,7 +50,9 @@ export class GatewayLink implements Output {
     this.#onServer(() => this.#session?.receive(bytes));
   }
 
-  /** The client closes the connection. What it has sent before still arrives. */
+  /**
+   * Closes the connection from the client's side. Bytes that were already sent are still delivered.
+   */
   hangUp(): void {
     this.#onServer(() => this.#session?.close());
   }
@@ -76,7 +80,9 @@ export class GatewayLink implements Output {
     throw new Error('clients do not send CONNECT');
   }
 
-  /** Runs a function on the server after the delay of the network, unless its process has ended by then. */
+  /**
+   * Runs a function on the server after the network delay, unless the process has exited by then.
+   */
   #onServer(run: (service: SqlService) => void): void {
     const { host } = this.#deps;
     this.#sentUntil = this.#later(this.#sentUntil, () => {
@@ -88,7 +94,10 @@ export class GatewayLink implements Output {
     });
   }
 
-  /** Runs a function after a random delay, and not before `notBefore`. @returns when */
+  /**
+   * Schedules a function after a random delay, but no earlier than `notBefore`. Returns the
+   * scheduled time.
+   */
   #later(notBefore: number, run: () => void): number {
     const { clock, maxDelayMs, random } = this.#deps;
     const now = clock.now();

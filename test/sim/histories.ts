@@ -8,7 +8,10 @@ export interface Begun {
   readonly operation: Operation;
 }
 
-/** The history of each register: what clients asked for, when, and which answers they got. */
+/**
+ * The history of each register: the operations that clients invoked, their timing and their
+ * results.
+ */
 export class Histories {
   readonly #histories: { -readonly [key in keyof Operation]: Operation[key] }[][];
   #values = 0;
@@ -19,22 +22,25 @@ export class Histories {
     this.#histories = Array.from({ length: registers }, () => []);
   }
 
-  /** How many registers there are. */
+  /** The number of registers. */
   get registers(): number {
     return this.#histories.length;
   }
 
-  /** Writes that were answered with success. */
+  /** The number of acknowledged writes. */
   get acknowledged(): number {
     return this.#writes;
   }
 
-  /** Reads that were answered. */
+  /** The number of completed reads. */
   get reads(): number {
     return this.#reads;
   }
 
-  /** Starts a read, or a write of a value that no other write has. The outcome is unknown until `end`. */
+  /**
+   * Records the start of a read, or of a write of a unique value. The outcome is unknown until
+   * `end` is called.
+   */
   begin(kind: Operation['kind'], register: number, calledAt: number): Begun {
     const value = kind === 'write' ? ++this.#values : undefined;
     const operation = { kind, value, calledAt, returnedAt: unknown };
@@ -42,7 +48,10 @@ export class Histories {
     return { register, operation };
   }
 
-  /** The client got an answer. @param value what a read found */
+  /**
+   * Records that the client received a response.
+   * @param value the value that a read returned
+   */
   end({ register, operation }: Begun, returnedAt: number, value: number | undefined): void {
     const history = this.#histories[register] ?? [];
     const at = history.indexOf(operation);
@@ -51,13 +60,13 @@ export class Histories {
     history[at] = { ...operation, returnedAt, value: operation.value ?? value };
   }
 
-  /** The server refused the operation before it executed anything. */
+  /** Removes an operation that the server rejected without executing it. */
   forget({ register, operation }: Begun): void {
     const history = this.#histories[register] ?? [];
     history.splice(history.indexOf(operation), 1);
   }
 
-  /** A read found this value, and another value had certainly replaced it before the instant. */
+  /** Returns whether `value` had definitely been overwritten before the time `before`. */
   wasReplaced(register: number, value: number | undefined, before: number): boolean {
     const writes = this.#histories[register]?.filter(({ kind }) => kind === 'write') ?? [];
     const write = writes.find((one) => one.value === value);
@@ -66,7 +75,10 @@ export class Histories {
     return writes.some(({ calledAt, returnedAt }) => calledAt > writtenAt && returnedAt < before);
   }
 
-  /** The first history that is not linearizable, or too long to decide; undefined when all are linearizable. */
+  /**
+   * Describes the first history that is not linearizable or is too long to decide. Returns
+   * undefined if all are linearizable.
+   */
   check(): string | undefined {
     for (const [register, history] of this.#histories.entries()) {
       const verdict = checkRegister(history, undefined);

@@ -10,8 +10,8 @@ interface Due {
 const ROUNDING_MS = 0.001;
 
 /**
- * The clock of one thread of a simulated host. It runs a little fast or slow, and has its own zero. While the process is
- * paused its timers wait; when the process ends they never fire.
+ * The clock of one thread on a simulated host, with its own drift and offset. Timers are deferred
+ * while the process is paused, and never fire once it has exited.
  */
 export class HostClock implements Clock {
   readonly #world: Clock;
@@ -21,7 +21,7 @@ export class HostClock implements Clock {
   #paused = false;
   #held: Due[] = [];
 
-  /** @param rate how many milliseconds this clock counts in one millisecond of the world's clock */
+  /** @param rate the milliseconds that this clock advances per millisecond of the world's clock */
   constructor(world: Clock, rate: number, zeroMs: number) {
     this.#world = world;
     this.#rate = rate;
@@ -51,12 +51,15 @@ export class HostClock implements Clock {
     this.#world.nextTurn(() => this.#fire(due));
   }
 
-  /** Runs a function for an event from outside, such as a message: now, or when the pause ends. */
+  /** Handles an external event such as a message, either now or when the process resumes. */
   arrive(run: () => void): void {
     this.#fire({ life: this.#life, run });
   }
 
-  /** For an event that arrives later: the returned function does what `arrive` does, unless the process has ended. */
+  /**
+   * Returns a callback for a future event. It behaves like `arrive`, but does nothing if the
+   * current process has exited by then.
+   */
   ofThisLife(run: () => void): () => void {
     const due: Due = { life: this.#life, run };
     return () => this.#fire(due);
@@ -66,13 +69,13 @@ export class HostClock implements Clock {
     this.#paused = true;
   }
 
-  /** Ends the pause. The waiting functions run first, in order, each in its own turn. */
+  /** Resumes the process. Deferred callbacks run first, in order, each in its own turn. */
   resume(): void {
     this.#paused = false;
     this.#drainLater();
   }
 
-  /** The process ends: no waiting function runs any more. */
+  /** Simulates process exit by discarding all pending callbacks. */
   die(): void {
     this.#life++;
     this.#paused = false;

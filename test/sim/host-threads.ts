@@ -11,16 +11,15 @@ import type { RaftProcess } from './network.ts';
 import { type PortOptions, SimulatedPort } from './simulated-port.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** A host whose Raft has a thread of its own. */
+/** The threads of a host that runs Raft on a separate thread. */
 export interface Threads {
   readonly raft: RaftProcess;
-  /** The main thread does not see any message of Raft for this time. */
+  /** Delays all messages from Raft to the main thread by the given time. */
   readonly holdUp: (byMs: number) => void;
-  /** From now on no thread is busy for long. */
+  /** Stops injecting long message delays on both threads. */
   readonly calm: () => void;
 }
 
-/** What the threads connect. */
 export interface ThreadsDependencies {
   readonly clocks: {
     readonly world: VirtualClock;
@@ -29,12 +28,12 @@ export interface ThreadsDependencies {
   };
   readonly random: Random;
   readonly port: PortOptions;
-  /** Makes what Raft drives on the main thread, and what sends requests to Raft. */
+  /** Creates the main-thread side, which Raft drives and which sends requests to Raft. */
   readonly createMachine: (requests: RaftRequests) => DrivenByRaft;
   readonly createRaft: (deps: RemoteNodeDependencies) => RaftProcess;
 }
 
-/** Connects Raft with the main thread as the server does. Only the port between the two threads is simulated. */
+/** Connects Raft to the main thread as the real server does. Only the message port is simulated. */
 export function connectThreads(deps: ThreadsDependencies): Threads {
   const { clocks, random, createMachine, createRaft } = deps;
   const port = new SimulatedPort(clocks.world, [clocks.main, clocks.raft], random, deps.port);

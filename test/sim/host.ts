@@ -22,70 +22,92 @@ import type { Surroundings } from './surroundings.ts';
 import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** What one host is made of. */
 export interface HostDependencies<S extends Service> {
   readonly options: RaftOptions;
   readonly address: string;
   readonly world: VirtualClock;
-  /** Of the thread that Raft runs on. */
+  /** The clock of the thread that runs Raft. */
   readonly clock: HostClock;
-  /** Raft runs on a thread of its own, beside the machine, and this is how they hear of each other. */
+  /**
+   * If set, Raft and the state machine run on separate threads and communicate through this port.
+   */
   readonly threads: { readonly mainClock: HostClock; readonly port: PortOptions } | undefined;
   readonly disk: FaultyDisk;
   readonly random: Random;
   readonly network: Network;
   readonly around: Surroundings;
-  /** Whom a fresh directory is bootstrapped with; undefined: it starts empty and waits to be added. */
+  /**
+   * The configuration with which an empty directory is bootstrapped. If undefined, the server
+   * starts empty and waits to be added.
+   */
   readonly members: Configuration | undefined;
   readonly segmentBytes: number;
-  /** Says how long it takes to read the next snapshot: a large database is not restored in a moment. */
+  /**
+   * Returns how long the next snapshot takes to read, to model the slow restore of a large
+   * database.
+   */
   readonly restoreMs: () => number;
-  /** What runs on it; made anew for every run of the process. */
+  /** Creates the service that runs on the host. Called each time the process starts. */
   readonly createService: (clock: HostClock) => S;
 }
 
-/** One run of the process. */
+/** The components of a server process, which live from one start until the next crash. */
 export interface Life<S> {
   readonly raft: RaftProcess;
   readonly store: RaftStore;
   readonly service: S;
   readonly consensus: RaftConsensus;
-  /** Its place in the cluster, as Raft last told the machine; the machine may hear of it later. */
+  /**
+   * The last Raft state change that was sent to the state machine, which may not have received it
+   * yet.
+   */
   readonly transition: Transition | undefined;
-  /** The thread that serves clients looks at nothing that Raft says for so long, if they are two. */
+  /**
+   * Delays all messages from Raft to the main thread by the given time, if they are separate
+   * threads.
+   */
   readonly holdUp: (byMs: number) => void;
-  /** From now on no thread is busy for long. */
+  /** Stops injecting long message delays on both threads. */
   readonly calm: () => void;
 }
 
-/** What Raft has on the machine's side. */
+/** The dependencies of Raft that the state machine's side provides. */
 type MachineDependencies = Pick<RaftDependencies, 'machine' | 'onSettle' | 'onLease' | 'store'>;
 
 type CreateRaft = (deps: MachineDependencies) => RaftProcess;
 
 type Connected = Pick<Life<Service>, 'consensus' | 'raft' | 'holdUp' | 'calm'>;
 
-/** A machine with a disk on which the daemon's parts run: store, Raft and driver. It may crash and start again. */
+/**
+ * A simulated machine with a disk, which runs the daemon's store, Raft and driver. It can crash and
+ * restart.
+ */
 export class Host<S extends Service = Service> {
   readonly id: ServerId;
   readonly address: string;
   readonly isWitness: boolean;
-  /** Of the thread that Raft runs on. */
+  /** The clock of the thread that runs Raft. */
   readonly clock: HostClock;
-  /** Of the thread that serves clients: the same one, or one of its own. */
+  /** The clock of the thread that serves clients. Equal to `clock` if there is only one thread. */
   readonly mainClock: HostClock;
   readonly disk: FaultyDisk;
   /**
-   * Its peers see it as a C server: answers without rounds, whole snapshots, and no keepalives. Set
-   * it only while this server is down.
+   * Whether the host emulates a C dqlite server. It then does not echo the leader's round numbers
+   * in its responses, supports only whole snapshots, and sends no keepalives. Change this only
+   * while the server is down.
    */
   isPlain = false;
   readonly #deps: HostDependencies<S>;
   readonly #watch: Watch;
   #life: Life<S> | undefined;
-  /** Reads under way, with what was acknowledged when they were asked. */
+  /**
+   * The reads in flight, each with the index of the last write that had been acknowledged to any
+   * client when the read began.
+   */
   readonly #reads = new Map<Ticket, number>();
-  /** Counts the runs of the process: what belongs to an earlier one is void. */
+  /**
+   * Identifies the current run of the process. Anything left over from an earlier run is ignored.
+   */
   #run = 0;
   #paused = false;
   #stalled = false;
@@ -102,7 +124,7 @@ export class Host<S extends Service = Service> {
     this.#watch = { id: this.id, around: deps.around, check };
   }
 
-  /** The process, from its start to its end; it may still be reading its disk. */
+  /** The running process, if any. It may still be loading its state from disk. */
   get life(): Life<S> | undefined {
     return this.#life;
   }
@@ -111,7 +133,7 @@ export class Host<S extends Service = Service> {
     return this.#run;
   }
 
-  /** Starts the process. It takes part as soon as it has read its disk. */
+  /** Starts the process, which takes part in Raft as soon as it has loaded its state from disk. */
   start(): void {
     this.#run++;
     const run = this.#run;
@@ -121,7 +143,7 @@ export class Host<S extends Service = Service> {
     });
   }
 
-  /** The power is cut, or only the process is killed. */
+  /** Cuts the power, or just kills the process. */
   crash(how: 'power cut' | 'kill'): void {
     if (this.#life === undefined) return;
     this.#deps.around.log(this.id, () => how);
@@ -137,12 +159,12 @@ export class Host<S extends Service = Service> {
     this.#deps.network.died(this, how);
   }
 
-  /** The whole process stands still. */
+  /** Whether the whole process is suspended. */
   get paused(): boolean {
     return this.#paused;
   }
 
-  /** The thread that serves clients is busy with something else, and Raft is not. */
+  /** Whether the main thread is blocked while Raft keeps running. */
   get stalled(): boolean {
     return this.#stalled;
   }
@@ -157,7 +179,7 @@ export class Host<S extends Service = Service> {
     if (this.hasThreads) setPaused(this.mainClock, paused || this.#stalled);
   }
 
-  /** @param stalled true only where there are two threads */
+  /** @param stalled may be true only on a host with two threads */
   set stalled(stalled: boolean) {
     this.#stalled = stalled;
     setPaused(this.mainClock, stalled || this.#paused);
@@ -181,7 +203,7 @@ export class Host<S extends Service = Service> {
     around.started(this.id);
   }
 
-  /** Raft and the machine on one thread. */
+  /** Runs Raft and the state machine on the same thread. */
   #connectInline(service: S, store: RaftStore, createRaft: CreateRaft): Connected {
     const requests = new InlineRequests(
       () => raft,
@@ -198,7 +220,7 @@ export class Host<S extends Service = Service> {
     return { consensus, raft, holdUp: () => {}, calm: () => {} };
   }
 
-  /** Raft and the machine on a thread each. */
+  /** Runs Raft and the state machine on separate threads. */
   #connectThreads(
     service: S,
     store: RaftStore,
@@ -258,7 +280,10 @@ export class Host<S extends Service = Service> {
     };
   }
 
-  /** A read that is settled sees everything that was acknowledged anywhere before it was asked. */
+  /**
+   * Checks that a completed read sees every write that any server had acknowledged before the read
+   * began.
+   */
   #settle(consensus: RaftConsensus, settlement: Settlement): void {
     const floor = this.#reads.get(settlement.ticket) ?? 0;
     this.#reads.delete(settlement.ticket);
@@ -268,7 +293,11 @@ export class Host<S extends Service = Service> {
     consensus.settle(settlement);
   }
 
-  /** Promises go on when their process has ended. What they still request must not reach the next run's disk. */
+  /**
+   * Wraps the interface for requests to Raft, so that requests are dropped once the simulated
+   * process has exited. The exited process's promise chains keep running, and must not affect the
+   * disk that the restarted process uses.
+   */
   #observedRequests(requests: RaftRequests): RaftRequests {
     const { around } = this.#deps;
     const { batches } = requests;
@@ -321,7 +350,10 @@ export class Host<S extends Service = Service> {
   }
 }
 
-/** Tickets of requests that arrive count from 1. */
+/**
+ * The ticket (request id) returned for a dropped request. Real tickets start at 1, so no outcome is
+ * ever reported for this one.
+ */
 const neverSettled: Ticket = 0;
 
 function setPaused(clock: HostClock, paused: boolean): void {
@@ -329,5 +361,5 @@ function setPaused(clock: HostClock, paused: boolean): void {
   else if (clock.paused) clock.resume();
 }
 
-/** Every host has one directory on a disk of its own. */
+/** The data directory. Every host has its own disk, so they can all use the same path. */
 export const directory = '/data';

@@ -4,14 +4,14 @@ import { encoded, type UnencodedPart } from '../../src/pages/unencoded-part.ts';
 import type { RequestEvent, Ticket } from '../../src/raft/events.ts';
 import type { RaftProcess } from './network.ts';
 
-/** Requests to a Raft on the same thread. */
+/** Submits requests to a Raft instance on the same thread. */
 export class InlineRequests implements RaftRequests {
   readonly #raft: () => RaftProcess;
   readonly #now: () => number;
   readonly #check: (run: () => void) => void;
   #lastTicket: Ticket = 0;
 
-  /** @param check runs a request; an error that the request throws ends the simulation */
+  /** @param check runs a request, and fails the simulation if it throws */
   constructor(raft: () => RaftProcess, now: () => number, check: (run: () => void) => void) {
     this.#raft = raft;
     this.#now = now;
@@ -33,7 +33,10 @@ export class InlineRequests implements RaftRequests {
     return this.#request(ticket, { ...question, ticket });
   }
 
-  /** In a microtask: the caller must know the ticket before it hears of the outcome. */
+  /**
+   * Defers the request to a microtask, because the caller must have the ticket before it learns the
+   * outcome.
+   */
   #request(ticket: Ticket, event: RequestEvent): Ticket {
     queueMicrotask(() => this.#check(() => this.#raft().driver.request(event)));
     return ticket;

@@ -1,4 +1,7 @@
-/** The invariants that the simulator checks, each with the errors that report its violation. */
+/**
+ * The invariants that the simulator checks, each with a pattern for the errors that report a
+ * violation.
+ */
 const invariants = {
   'one leader per term': /both lead term/,
   'one vote per term': /votes for \d+ and for/,
@@ -39,7 +42,7 @@ const invariants = {
 
 export type Invariant = keyof typeof invariants;
 
-/** The invariant whose violation `error` reports. Undefined for any other error. */
+/** Returns the invariant whose violation `error` reports, or undefined for any other error. */
 export function invariantOf(error: unknown): Invariant | undefined {
   const text = String(error);
   return (Object.keys(invariants) as Invariant[]).find((name) => invariants[name].test(text));

@@ -1,7 +1,10 @@
 import type { Host } from './host.ts';
 import type { Nemesis, NemesisDependencies } from './nemesis.ts';
 
-/** Faults in several steps. In each one a server loses the leadership, and the server or its main thread notices it late. */
+/**
+ * Multi-step faults in which a server loses leadership, but the whole server or just its main
+ * thread is slow to notice.
+ */
 export class LeadershipScenarios {
   readonly #deps: NemesisDependencies;
   readonly #nemesis: Nemesis;
@@ -11,7 +14,7 @@ export class LeadershipScenarios {
     this.#nemesis = nemesis;
   }
 
-  /** Transfers the leadership while the old leader is cut off, so that it does not learn of the new leader. */
+  /** Transfers leadership and cuts off the old leader, so that it does not learn of the new one. */
   transferWhileCutOff(): void {
     const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
     const [leader] = this.#deps.operators.leaders;
@@ -27,7 +30,7 @@ export class LeadershipScenarios {
     });
   }
 
-  /** Transfers the leadership while all messages to the old leader arrive late. */
+  /** Transfers leadership while all messages to the old leader are delayed. */
   transferOnSlowNetwork(): void {
     const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
     const [leader] = this.#deps.operators.leaders;
@@ -45,14 +48,20 @@ export class LeadershipScenarios {
     });
   }
 
-  /** Transfers the leadership in the same turn as a write, often while the leader's disk is slower than the others. */
+  /**
+   * Transfers leadership in the same turn as a write, often while the leader's disk is slower than
+   * the others.
+   */
   transferWithWrite(): void {
     const [leader] = this.#deps.operators.leaders;
     if (leader !== undefined && this.#deps.random.int(0, 99) < 70) this.#nemesis.slowDisk(leader);
     this.#deps.operators.transferWithNextWrite();
   }
 
-  /** Transfers the leadership away and back, while the main thread of the old leader gets no messages from Raft. */
+  /**
+   * Transfers leadership to another server and back again, while the original leader's main thread
+   * receives no messages from Raft.
+   */
   transferThereAndBack(): void {
     const { clock, electionTimeoutMs, hosts, random, log } = this.#deps;
     const [leader] = this.#deps.operators.leaders;
@@ -71,8 +80,8 @@ export class LeadershipScenarios {
   }
 
   /**
-   * A leader loses the leadership because its peers do not hear it, and gets it back later. Its main thread learns of
-   * neither in time, so that clients keep writing there.
+   * Makes a leader lose leadership by dropping its outgoing messages, and regain it later. Its main
+   * thread learns of both events late, so clients keep writing to it.
    */
   loseAndRegain(): void {
     const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
@@ -92,7 +101,7 @@ export class LeadershipScenarios {
     this.#probeFor(leader, 7 * electionTimeoutMs);
   }
 
-  /** Reads again and again from a server that may have been deposed. */
+  /** Reads repeatedly from a server that may have been deposed. */
   #probeFor(host: Host, forMs: number): void {
     const { clock, probe, random } = this.#deps;
     if (this.#nemesis.over || forMs <= 0) return;

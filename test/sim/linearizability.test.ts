@@ -96,7 +96,10 @@ t.test('the history of a real register is linearizable until one wrong read is a
   t.end();
 });
 
-/** The history of a register whose operations take effect at a random instant between call and return. */
+/**
+ * Generates a linearizable history, in which each operation takes effect at a random instant
+ * between its call and its return.
+ */
 function realHistory(seed: number): Operation[] {
   const random = seededRandom(seed);
   const planned = Array.from({ length: 60 }, (_, number) => {

@@ -1,25 +1,31 @@
 /**
- * Decides whether the history of one register is linearizable: whether the operations could have happened one after the
- * other, each at one instant between its call and its return (Herlihy and Wing 1990). The search is the one of Wing and
- * Gong. As Lowe proposed, it remembers the states that it has seen.
+ * Checks whether a register's history is linearizable, that is, whether each operation could have
+ * taken effect atomically at some instant between its call and its return (Herlihy and Wing 1990).
+ * It uses Wing and Gong's search, with Lowe's memoization of visited states.
  */
 
-/** One operation of a client on a register. */
+/** A client's operation on a register. */
 export interface Operation {
   readonly kind: 'read' | 'write';
-  /** The value that was written or read; undefined when a read found nothing. */
+  /** The value that was written or read, or undefined if a read found nothing. */
   readonly value: number | undefined;
   readonly calledAt: number;
-  /** Infinity when the client got no answer: such a write may take effect at any later time, or never. */
+  /**
+   * Infinity if the client received no response. Such a write may take effect at any later time, or
+   * never.
+   */
   readonly returnedAt: number;
 }
 
-/** The search gives up after this many states: the history is then undecided. */
+/** The search gives up after this many states, and reports the history as undecided. */
 const STATES_LIMIT = 2_000_000;
 
 export type Verdict = 'linearizable' | 'not linearizable' | 'undecided';
 
-/** Takes milliseconds for a few hundred operations of which a few are concurrent. */
+/**
+ * Checks one register's history. This takes milliseconds for a few hundred operations with little
+ * concurrency.
+ */
 export function checkRegister(
   operations: readonly Operation[],
   initial: number | undefined,
@@ -28,7 +34,8 @@ export function checkRegister(
   for (const { kind, value, returnedAt } of operations) {
     if (kind === 'read' && returnedAt !== Number.POSITIVE_INFINITY) seen.add(value);
   }
-  // Two kinds of operations without an answer can be left out: reads, and writes whose value was never read.
+  // Of the operations that never returned, keep only the writes whose value some read has seen. The
+  // others cannot affect the verdict.
   const history = operations
     .filter(({ kind, value, returnedAt }) => {
       return returnedAt !== Number.POSITIVE_INFINITY || (kind === 'write' && seen.has(value));
@@ -42,7 +49,7 @@ class Search {
   readonly #initial: number | undefined;
   readonly #seen = new Set<string>();
   readonly #done: Uint8Array;
-  /** How many operations with an answer have no place in the order yet. */
+  /** The number of completed operations that have not been linearized yet. */
   #left: number;
 
   constructor(history: readonly Operation[], initial: number | undefined) {
@@ -52,7 +59,10 @@ class Search {
     this.#left = history.filter(({ returnedAt }) => returnedAt !== Number.POSITIVE_INFINITY).length;
   }
 
-  /** A depth-first search. It keeps its own stack, since a long history would overflow the call stack. */
+  /**
+   * Runs a depth-first search with an explicit stack, since a long history would overflow the call
+   * stack.
+   */
   run(): Verdict {
     const stack: { state: number | undefined; next: number; placed: number }[] = [];
     let state = this.#initial;
@@ -83,8 +93,9 @@ class Search {
   }
 
   /**
-   * The first operation from `from` on that can be the next in the order; -1 when there is none. An operation can be next
-   * when no other operation without a place returned before this one was called.
+   * Returns the index of the first operation at or after `from` that can be linearized next, or -1
+   * if there is none. An operation qualifies only if no other remaining operation returned before
+   * it was called.
    */
   #firstPlaceable(state: number | undefined, from: number): number {
     let earliestReturn = Number.POSITIVE_INFINITY;

@@ -3,21 +3,21 @@ import { describeConfiguration } from '../../src/raft/describe.ts';
 import type { Configuration, Entry } from '../../src/raft/types.ts';
 import { type Chain, emptyChain, extendChain } from './chain.ts';
 
-/** One entry of a mirrored log. Its chain is a hash of the log up to this entry. */
+/** An entry of a mirrored log. `chain` is the hash of the log up to and including this entry. */
 export interface MirrorEntry {
   readonly index: number;
   readonly term: number;
   readonly chain: Chain;
-  /** The members that the entry puts in force, as text; undefined when it is no membership change. */
+  /** The new members as a string, or undefined if the entry is not a membership change. */
   readonly members?: string | undefined;
 }
 
-/** A configuration as text: equal for equal configurations. */
+/** Formats a configuration so that equal configurations yield equal strings. */
 export function membersOf(configuration: Configuration): string {
   return describeConfiguration(configuration);
 }
 
-/** A copy of a server's log that keeps hashes instead of the entries. */
+/** A copy of a server's log that stores hashes instead of entries. */
 export class LogMirror {
   #entries: MirrorEntry[] = [];
   /** The entry before the first one. */
@@ -29,7 +29,7 @@ export class LogMirror {
     return this.#base.index + this.#entries.length;
   }
 
-  /** The index before the first entry. Entries up to it are in a snapshot only. */
+  /** The index before the first entry. Entries up to this index exist only in a snapshot. */
   get baseIndex(): number {
     return this.#base.index;
   }
@@ -38,7 +38,7 @@ export class LogMirror {
     return index === this.#base.index ? this.#base : this.#entries[index - this.#base.index - 1];
   }
 
-  /** Makes the mirror's entry for the next entry of the log, without appending it. */
+  /** Returns the mirror entry for the log's next entry, without appending it. */
   following(entry: Entry): MirrorEntry {
     const before = this.at(this.lastIndex) ?? this.#base;
     const { index, term } = entry;
@@ -53,7 +53,7 @@ export class LogMirror {
     if (entry.members !== undefined) this.#changes.push(entry);
   }
 
-  /** The newest membership change at or before `index`. */
+  /** Returns the latest membership change at or before `index`. */
   changeAt(index: number): MirrorEntry | undefined {
     return this.#changes.findLast((change) => change.index <= index);
   }
@@ -66,7 +66,10 @@ export class LogMirror {
     );
   }
 
-  /** Empties the log, which continues after `base`. @param change the membership change in force at `base` */
+  /**
+   * Clears the log, so that it continues after `base`.
+   * @param change the membership change in effect at `base`
+   */
   restart(base: MirrorEntry, change?: MirrorEntry): void {
     this.#base = base;
     this.#entries = [];

@@ -13,13 +13,16 @@ import { nameOf, Paths } from './paths.ts';
 
 /** The path from one server to another. */
 interface Link {
-  /** The messages that have not arrived yet, oldest first. Only for networks of the kind `links`. */
+  /**
+   * The messages in flight, oldest first. Used only if the network's kind is `links`, which
+   * delivers messages in order.
+   */
   readonly underWay: PeerMessage[];
   lastArrival: number;
   brokenUntil: number;
 }
 
-/** A snapshot that one server sends to another. */
+/** A snapshot transfer from one server to another. */
 interface Stream {
   readonly from: ServerId;
   readonly to: ServerId;
@@ -27,7 +30,10 @@ interface Stream {
   broken: boolean;
 }
 
-/** Carries whole messages between the Raft drivers: in order (`links`) or independently of each other (`datagrams`). */
+/**
+ * Delivers whole messages between Raft drivers, either in order (`links`) or independently
+ * (`datagrams`).
+ */
 export class MessageNetwork implements Network {
   readonly #clock: Clock;
   readonly #random: Random;
@@ -123,7 +129,7 @@ export class MessageNetwork implements Network {
     }
   }
 
-  /** Sends a snapshot in small pieces. The connection may break after each piece. */
+  /** Sends a snapshot in small chunks. The connection may break after any chunk. */
   async #sendSnapshot(
     from: ServerId,
     to: ServerId,
@@ -150,7 +156,7 @@ export class MessageNetwork implements Network {
     return true;
   }
 
-  /** Waits as long as a message takes. @returns whether the path is cut */
+  /** Waits for one message delay, and then returns whether the path is cut. */
   async #blocked(sender: Host, to: ServerId): Promise<boolean> {
     await new Promise<void>((resolve) =>
       sender.clock.after(this.#paths.delayMs(sender.id, to), resolve),
@@ -158,7 +164,7 @@ export class MessageNetwork implements Network {
     return this.#paths.isCut(sender.id, to);
   }
 
-  /** Starts to receive a snapshot. @returns false when the receiver's process is not running */
+  /** Starts receiving a snapshot. Returns false if the receiver is down. */
   #receive(stream: Stream, term: Term, meta: SnapshotMeta): boolean {
     const target = this.#drivers.get(stream.to);
     if (target === undefined) return false;
@@ -172,7 +178,7 @@ export class MessageNetwork implements Network {
 
   #arriving(stream: Stream, term: Term): void {
     const target = this.#hosts.get(stream.to);
-    // In a new turn: an error of the receiver must not reach the sender.
+    // Use a new turn, so that an error in the receiver does not propagate to the sender.
     this.#clock.nextTurn(() => {
       target?.clock.arrive(() => {
         const driver = this.#drivers.get(stream.to)?.driver;
@@ -204,7 +210,10 @@ export class MessageNetwork implements Network {
     this.#clock.after(arrivesAt - now, () => this.#flush(from, to, link));
   }
 
-  /** Delivers the next message. On a cut path the messages wait, and arrive late and in order, as with TCP. */
+  /**
+   * Delivers the next message. While the path is cut, messages are queued and later arrive in
+   * order, as with TCP.
+   */
   #flush(from: ServerId, to: ServerId, link: Link): void {
     const next = link.underWay[0];
     if (next === undefined) return;

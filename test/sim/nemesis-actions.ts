@@ -1,10 +1,13 @@
 import type { Host } from './host.ts';
 import type { Nemesis } from './nemesis.ts';
 
-/** Makes something happen to one host or to the whole cluster. */
+/** Injects a fault or other event into one host or the whole cluster. */
 export type NemesisAction = (nemesis: Nemesis, host: Host) => void;
 
-/** All actions of the nemesis. An action with twice the weight happens twice as often. Each seed leaves some out. */
+/**
+ * All fault injection actions, each chosen with a probability proportional to its weight. Every
+ * seed disables some of them.
+ */
 export const nemesisActions: Readonly<
   Record<string, { readonly weight: number; readonly run: NemesisAction }>
 > = {

@@ -6,38 +6,42 @@ import type { Network } from './network.ts';
 import type { Operators } from './operators.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** What the nemesis needs. */
 export interface NemesisDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly network: Network;
   readonly hosts: readonly Host[];
   readonly operators: Operators;
-  /** Makes a client read from a host. */
+  /**
+   * Makes a client send an extra read to a host, to check that a deposed leader does not serve
+   * stale data.
+   */
   readonly probe: (host: Host) => void;
-  /** Most durations of faults follow from this one. */
+  /** Most fault durations are derived from this timeout. */
   readonly electionTimeoutMs: number;
   readonly log: (line: () => string) => void;
 }
 
 /**
- * Makes things go wrong in a simulated cluster: processes, disks and the network fail, and operators act at bad moments.
- * The random source decides what happens and when.
+ * Injects faults into a simulated cluster: processes, disks and the network fail, and operators act
+ * at awkward moments. The random source determines what happens and when.
  */
 export class Nemesis {
   readonly operators: Operators;
   readonly scenarios: LeadershipScenarios;
   readonly #deps: NemesisDependencies;
   readonly #actions: NemesisAction[] = [];
-  /** The chance, in percent, that a new leader gets a fault. */
+  /**
+   * The probability, in percent, that a fault is injected into a leader right after its election.
+   */
   readonly #electedPercent: number;
-  /** The chance that a server crashes after it has voted. */
+  /** The probability, in percent, that a server is crashed right after it votes. */
   readonly #votedPercent: number;
-  /** The chance of a power cut when a file is created, renamed or removed. */
+  /** The probability, in percent, of a power cut when a file is created, renamed or removed. */
   readonly #namesPercent: number;
-  /** The chance of a fault while a snapshot is sent or received. */
+  /** The probability, in percent, of a fault during a snapshot transfer. */
   readonly #shipPercent: number;
-  /** The longest time between two actions. */
+  /** The maximum interval between two random fault injections. */
   readonly #pauseMs: number;
   #hasStarted = false;
   #over = false;
@@ -57,12 +61,15 @@ export class Nemesis {
     }
   }
 
-  /** Whether `heal` was called: no more faults. */
+  /** Whether `heal` has been called, after which no more faults are injected. */
   get over(): boolean {
     return this.#over;
   }
 
-  /** Causes random faults until `heal`. A scenario does not call this, and gets only the faults of its script. */
+  /**
+   * Injects random faults until `heal` is called. Scripted scenarios do not call this method, so
+   * they get only the faults in their script.
+   */
   start(): void {
     this.#hasStarted = true;
     const { clock, hosts, random } = this.#deps;
@@ -70,7 +77,7 @@ export class Nemesis {
       if (this.#over) return;
       const run = this.#actions[random.int(0, this.#actions.length - 1)];
       const host = hosts[random.int(0, hosts.length - 1)];
-      // Faults of a leader find more bugs.
+      // Favour the leader, because faults there expose more bugs.
       const leader = hosts.find((one) => one.life?.transition?.state === 'leader');
       const target = leader !== undefined && this.#happens(40) ? leader : host;
       if (target !== undefined) run?.(this, target);
@@ -78,7 +85,7 @@ export class Nemesis {
     });
   }
 
-  /** A server has become leader. Most bugs show in the first moments of a leadership. */
+  /** Called when a server becomes leader. Most bugs surface right after an election. */
   elected(host: Host): void {
     if (!this.#strikes(this.#electedPercent)) return;
     const { clock, random } = this.#deps;
@@ -93,7 +100,7 @@ export class Nemesis {
     });
   }
 
-  /** A server votes. It may crash before or after its vote is durable. */
+  /** Called when a server votes. The server may be crashed before or after the vote is durable. */
   voted(host: Host): void {
     if (!this.#strikes(this.#votedPercent)) return;
     const { clock, random } = this.#deps;
@@ -102,7 +109,10 @@ export class Nemesis {
     });
   }
 
-  /** A server is about to create, rename or remove a file. Such changes have several steps, and a crash may come in between. */
+  /**
+   * Called before a server creates, renames or removes a file. Such updates take several steps, and
+   * a crash may interrupt them.
+   */
   changingNames(host: Host, kind: string): void {
     const percent = this.#namesPercent * (kind === 'remove' ? 6 : 1);
     if (percent === 0 || !this.#strikes(percent)) return;
@@ -113,7 +123,11 @@ export class Nemesis {
     });
   }
 
-  /** A server has got a snapshot that it has not restored yet. It may become leader now, or need the next snapshot. */
+  /**
+   * Called when a server has received a snapshot but not yet restored it. To stress this moment,
+   * the fault injector may make the server the leader, or make it fall so far behind that it needs
+   * another snapshot.
+   */
   installing(host: Host): void {
     if (!this.#strikes(70)) return;
     if (this.#happens(50)) {
@@ -129,7 +143,10 @@ export class Nemesis {
     });
   }
 
-  /** Cuts a server off until the other logs no longer hold the entries that it lacks, so that it needs a snapshot. */
+  /**
+   * Isolates a server until the others have compacted the entries that it lacks, so that it needs a
+   * snapshot.
+   */
   leaveBehind(host: Host): void {
     const { clock, electionTimeoutMs, hosts, network, random, log } = this.#deps;
     log(() => `${host.id} is cut off and falls behind`);
@@ -141,7 +158,7 @@ export class Nemesis {
     });
   }
 
-  /** A server is sending or receiving a snapshot. */
+  /** Called while a server is sending or receiving a snapshot. */
   shipping(host: Host): void {
     if (!this.#strikes(this.#shipPercent)) return;
     const { clock, electionTimeoutMs, random } = this.#deps;
@@ -156,7 +173,7 @@ export class Nemesis {
     });
   }
 
-  /** Ends all faults. No new ones follow. */
+  /** Repairs all faults and stops injecting new ones. */
   heal(): void {
     const { hosts, network, log } = this.#deps;
     log(() => 'all faults end');
@@ -172,7 +189,7 @@ export class Nemesis {
     }
   }
 
-  /** Ends the process of a server, which starts again later. After a kill a power cut may follow. */
+  /** Crashes a server and restarts it later. A kill may be followed by a power cut. */
   crash(host: Host, how: 'power cut' | 'kill'): void {
     host.crash(how);
     this.startLater(host);
@@ -190,7 +207,7 @@ export class Nemesis {
     }
   }
 
-  /** Starts the process again, as systemd does. */
+  /** Restarts the process after a delay, as systemd would. */
   startLater(host: Host): void {
     const { clock, electionTimeoutMs, random } = this.#deps;
     const longestMs = this.#happens(40) ? 2 : electionTimeoutMs * (this.#happens(20) ? 8 : 1);
@@ -199,7 +216,7 @@ export class Nemesis {
     });
   }
 
-  /** The whole process stands still for a while. */
+  /** Suspends the whole process for a while. */
   pause(host: Host): void {
     const { clock, electionTimeoutMs, random, log } = this.#deps;
     if (host.life === undefined || host.paused) return;
@@ -213,14 +230,17 @@ export class Nemesis {
     });
   }
 
-  /** The main thread is busy for a while, as with a long statement. The Raft thread continues. */
+  /**
+   * Blocks the main thread for a while, as a long statement would. The Raft thread keeps running.
+   */
   stall(host: Host): void {
     const { clock, electionTimeoutMs, random, log } = this.#deps;
     if (host.life === undefined || host.stalled || !host.hasThreads) return;
     const { run } = host;
     log(() => `the main thread of ${host.id} is busy`);
     const durationMs = random.int(1, electionTimeoutMs * (this.#happens(30) ? 12 : 4));
-    // Requests that clients send meanwhile may reach the main thread before the messages of Raft.
+    // Half of the time, hold back Raft's messages for even longer than the stall. Client requests
+    // sent during the stall may then reach the main thread before it hears from Raft.
     if (this.#happens(50)) host.life.holdUp(durationMs + random.int(0, electionTimeoutMs));
     host.stalled = true;
     clock.after(durationMs, () => {
@@ -249,7 +269,7 @@ export class Nemesis {
     );
   }
 
-  /** Cuts one server off, in one direction or in both. */
+  /** Isolates one server, in one or both directions. */
   isolate(host: Host): void {
     const { hosts, network, random, log } = this.#deps;
     const directions = random.int(0, 2);
@@ -278,7 +298,7 @@ export class Nemesis {
     log(() => `${percent} % of the network paths are cut`);
   }
 
-  /** Makes random paths slow, each in one direction. */
+  /** Slows down random paths, each in one direction. */
   slowNetwork(): void {
     const { electionTimeoutMs, hosts, network, random, log } = this.#deps;
     const percent = random.int(10, 60);
@@ -322,7 +342,10 @@ export class Nemesis {
     });
   }
 
-  /** Repairs the network after a while, mostly: without that the cluster would commit very little. */
+  /**
+   * Usually repairs the network after a while, since the cluster would otherwise commit very
+   * little.
+   */
   repairNetworkLater(): void {
     const { clock, electionTimeoutMs, random } = this.#deps;
     if (this.#happens(20)) return;
@@ -331,7 +354,7 @@ export class Nemesis {
     });
   }
 
-  /** Decides whether an event in the cluster is followed by a fault. */
+  /** Decides whether an event in the cluster triggers a fault. */
   #strikes(percent: number): boolean {
     return this.#hasStarted && !this.#over && this.#happens(percent);
   }

@@ -4,42 +4,51 @@ import type { Outbound } from '../../src/raft/events.ts';
 import type { ServerId } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';
 
-/** Raft in one process, whatever carries its messages. */
+/** The Raft instance of one process, independent of its transport. */
 export interface RaftProcess extends RemoteNode {
   readonly driver: Pick<Driver, 'request' | 'leaseUntil'>;
   start(): Promise<void>;
 }
 
-/** What Raft in one process is made of, but for its links. */
+/** The dependencies of a Raft instance, except for its transport. */
 export interface RaftDependencies extends Omit<DriverDependencies, 'transport'> {
-  /** A message is about to leave; not told of by sockets. */
+  /** Called just before a message is sent. The socket network does not call it. */
   readonly sending: (outbound: Outbound) => void;
 }
 
-/** Everything between the hosts. Nothing is ever changed on the way; all else may happen to it until `calm`. */
+/**
+ * The network between the hosts. It never corrupts data, but anything else can happen until `calm`
+ * is called.
+ */
 export interface Network {
-  /** Raft for a new process on this host, linked with the others. */
+  /** Creates the Raft instance for a new process on `host`, connected to its peers. */
   createRaft(host: Host, deps: RaftDependencies): RaftProcess;
-  /** The process is gone, and with it all its connections; a power cut leaves nobody to say so. */
+  /**
+   * Called when a process dies, which breaks all its connections. After a power cut, the peers are
+   * not notified.
+   */
   died(host: Host, how: 'power cut' | 'kill'): void;
-  /** Nothing passes from one to the other until `heal`. */
+  /** Blocks all traffic in one direction until `heal` is called. */
   cut(from: ServerId, to: ServerId): void;
-  /** Everything takes longer from one to the other until `heal`. */
+  /** Delays all traffic in one direction until `heal` is called. */
   slow(from: ServerId, to: ServerId, byMs: number): void;
   heal(): void;
-  /** Breaks a link: what was sent last is lost. */
+  /** Breaks a link, dropping the most recently sent data. */
   breakLink(from: ServerId, to: ServerId): void;
-  /** From now on everything arrives soon. */
+  /** Stops injecting faults, so that everything arrives promptly. */
   calm(): void;
-  /** Limits the bandwidth of every connection. Only networks that carry bytes can do this. */
+  /** Limits the bandwidth of every connection. Only networks that carry bytes support this. */
   throttle?(bytesPerMs: number): void;
 }
 
-/** How a network treats what is sent. Shares are percentages, times milliseconds. */
+/** The network's fault model. Probabilities are in percent, and times in milliseconds. */
 export interface NetworkOptions {
   /**
-   * `sockets`: the bytes of the daemon's own links. `links`: what one server sends to another arrives in order; links break, and then the newest part of what was
-   * on its way is lost. `datagrams`: messages are lost, doubled and overtake each other one by one.
+   * The kind of transport:
+   * - `sockets` carries the bytes of the daemon's real peer links.
+   * - `links` delivers messages in order. When a link breaks, the most recent messages in flight
+   *   are lost.
+   * - `datagrams` drops, duplicates and reorders individual messages.
    */
   readonly kind: 'sockets' | 'links' | 'datagrams';
   readonly lossPercent: number;

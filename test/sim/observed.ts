@@ -6,17 +6,23 @@ import type { ServerId, SnapshotData } from '../../src/raft/types.ts';
 import type { HostClock } from './host-clock.ts';
 import type { Surroundings } from './surroundings.ts';
 
-/** What is watched on a host. */
+/** The context for observing one host. */
 export interface Watch {
   readonly id: ServerId;
   readonly around: Surroundings;
-  /** What is thrown in here ends the run, whoever may be there to catch it. */
+  /**
+   * Runs a check. If it throws, the simulation fails even if the code under test would catch the
+   * error.
+   */
   readonly check: (run: () => void) => void;
 }
 
 /**
- * The store, with a checker that hears of everything that it promises.
- * @param lives whether the process still runs. Promises go on when it has ended. What they write must not reach the disk of the next run.
+ * Wraps a Raft store so that the invariant checkers are notified of everything that it reports as
+ * durable.
+ * @param lives returns whether the simulated process is still running. Its promise chains keep
+ * running after it has exited, and their writes must not reach the disk that the restarted process
+ * uses.
  */
 export function observedStore(
   store: RaftStore,
@@ -43,7 +49,8 @@ export function observedStore(
     writeSnapshot: async (snapshot) => {
       const written = await store.writeSnapshot(snapshot);
       around.log(id, () => `snapshot of ${snapshot.meta.index} is on disk`);
-      // The driver lives with a snapshot that fails: a violation must not be taken for one.
+      // The driver tolerates a failed snapshot, so run this through `check`. Otherwise a violation
+      // would be mistaken for such a failure and ignored.
       check(() => checkers.snapshotWritten(id, snapshot.meta));
       return written;
     },
@@ -60,7 +67,7 @@ export function observedStore(
   };
 }
 
-/** What Raft drives, as Raft drives it: the rules of consensus are checked here. */
+/** Wraps the state machine on Raft's side, where the consensus invariants are checked. */
 export function observedByRaft(
   machine: StateMachine,
   { id, around }: Watch,
@@ -89,8 +96,9 @@ export function observedByRaft(
 }
 
 /**
- * The same machine where it is: what is applied here is acknowledged from here on. Snapshots take their time, each its
- * own, so that the one before may be the last to be read.
+ * Wraps the state machine on the main thread, where an entry counts as acknowledged once it is
+ * applied. Each snapshot takes a different time to read, so an older snapshot may finish after a
+ * newer one.
  */
 export function observedOnMain(
   machine: CheckpointedMachine,

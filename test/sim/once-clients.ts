@@ -12,21 +12,22 @@ import type { SqlService } from './sql-service.ts';
 import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** The longest delay between a client and a server. */
+/** The maximum delay between a client and a server. */
 const MAX_DELAY_MS = 2;
-/** How late a request may arrive whose client has given the connection up. */
+/** How late a request may arrive after its client has abandoned the connection. */
 const MAX_LATE_MS = 60;
-/** How soon the system of a server tells clients that its process has ended. */
+/** How long a server's kernel takes to reset the connections of a process that has exited. */
 const RESET_MS = 20;
-/** How many requests lose their connection, as long as there are faults. */
+/** The percentage of requests that lose their connection while faults are being injected. */
 const BROKEN_PERCENT = 5;
 
-/** Errors after which nothing was executed. */
+/** Errors that guarantee that nothing was executed. */
 const certain: readonly string[] = ['busy', 'notLeader', 'noLeader', 'refused'];
 
 /**
- * The client library itself with `exactlyOnce`, in a simulated world. Every write has a number of its own. Each one that has succeeded must be
- * in the table once, no other may be there, and no write may stay in doubt.
+ * Runs the real client library with `exactlyOnce` in the simulator. Every write has a unique
+ * number. Each successful write must appear in the table exactly once, no other write may appear,
+ * and no write may end with an unknown outcome.
  */
 export class OnceClients implements Clients {
   readonly #clock: VirtualClock;
@@ -35,7 +36,7 @@ export class OnceClients implements Clients {
   readonly #hosts: readonly Host<SqlService>[];
   readonly #written = new Set<number>();
   readonly #refused = new Set<number>();
-  /** Writes that a later read has found. */
+  /** The number of writes that a later read has seen. */
   #confirmed = 0;
   #lastNumber = 0;
   #reads = 0;
@@ -65,10 +66,13 @@ export class OnceClients implements Clients {
     for (let client = 0; client < this.#options.clients; client++) void this.#live();
   }
 
-  /** Reads show mistakes of servers. These clients look for mistakes of the client. */
+  /**
+   * Does nothing. Extra reads on a deposed leader serve to expose server bugs, whereas these
+   * clients look for bugs in the client library.
+   */
   probe(_id: ServerId): void {}
 
-  /** The library chooses the server for each write. */
+  /** Does nothing, because the library chooses the server for each write. */
   writeTo(_id: ServerId): void {}
 
   calm(): void {
@@ -109,7 +113,10 @@ export class OnceClients implements Clients {
     (isDone ? this.#written : this.#refused).add(number);
   }
 
-  /** Returns false when the work was certainly not done. */
+  /**
+   * Runs `work`. Returns false if it definitely had no effect, and throws if its outcome is
+   * unknown.
+   */
   async #certainly(work: () => Promise<unknown>): Promise<boolean> {
     try {
       await work();
@@ -152,12 +159,12 @@ export class OnceClients implements Clients {
       return own !== undefined && JSON.stringify(own) === JSON.stringify(endpoint);
     });
     const brokenPercent = () => (this.#calm ? 0 : (this.#options.brokenPercent ?? BROKEN_PERCENT));
-    // The client uses it only as a stream.
+    // The cast is safe because the client uses the socket only as a stream.
     return new SimulatedSocket(this.#clock, this.#random, host, brokenPercent) as Duplex as Socket;
   }
 }
 
-/** A connection of the client library with the gateway of a simulated server. */
+/** A connection from the client library to a simulated server's gateway. */
 class SimulatedSocket extends Duplex {
   readonly #clock: VirtualClock;
   readonly #random: Random;
@@ -202,7 +209,10 @@ class SimulatedSocket extends Duplex {
     done(error);
   }
 
-  /** The client loses the connection. Its request is lost, or arrives when the client has given it up. */
+  /**
+   * Breaks the connection during a request, which is either lost or arrives after the client has
+   * given up on it.
+   */
   #breakDuring(chunk: Buffer): void {
     const link = this.#link;
     this.#link = undefined;

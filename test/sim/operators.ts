@@ -5,7 +5,6 @@ import type { Role, ServerId } from '../../src/raft/types.ts';
 import type { Host } from './host.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** What the operators need. */
 export interface OperatorDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
@@ -13,10 +12,16 @@ export interface OperatorDependencies {
   readonly log: (line: () => string) => void;
 }
 
-/** The operators of a simulated cluster: they change its members, transfer the leadership, and check that servers answer. */
+/**
+ * The operators of a simulated cluster. They change its membership, transfer leadership, and check
+ * that servers respond.
+ */
 export class Operators {
   readonly #deps: OperatorDependencies;
-  /** Requests without an answer. `run` is the run of the process that got the request. */
+  /**
+   * The outstanding requests. `run` is the host's `run` counter when the request was sent, which
+   * shows whether the server has since crashed or restarted.
+   */
   readonly #unanswered = new Set<{ host: Host; run: number; what: string }>();
   #nextWriteOn: Host | undefined;
   #asked = 0;
@@ -28,22 +33,25 @@ export class Operators {
     this.#deps = deps;
   }
 
-  /** Changes of the members that were answered with success. */
+  /** The number of successful membership changes. */
   get changes(): number {
     return this.#changes;
   }
 
-  /** Transfers of leadership that were answered with success. */
+  /** The number of successful leadership transfers. */
   get transfers(): number {
     return this.#transfers;
   }
 
-  /** From now on the operators send no requests. */
+  /** Stops sending requests. */
   stop(): void {
     this.#over = true;
   }
 
-  /** A request that has no answer although its process still runs; undefined when there is none. */
+  /**
+   * A description of a request that a running process has not responded to, or undefined if there
+   * is none.
+   */
   get unanswered(): string | undefined {
     for (const { host, run, what } of this.#unanswered) {
       if (host.run === run) return `${host.id} does not answer: ${what}`;
@@ -51,14 +59,14 @@ export class Operators {
     return undefined;
   }
 
-  /** The servers that believe that they lead. There may be several. */
+  /** The servers that consider themselves leader. There may be more than one. */
   get leaders(): Host[] {
     return this.#deps.hosts.filter(
       (host) => !host.paused && host.life?.consensus.latest.state === 'leader',
     );
   }
 
-  /** Asks for one membership change, or for several at short intervals. */
+  /** Requests one membership change, or several in quick succession. */
   changeMembers(): void {
     const { clock, random } = this.#deps;
     const count = this.#happens(40) ? random.int(2, 4) : 1;
@@ -78,9 +86,10 @@ export class Operators {
       if (consensus === undefined) continue;
       const { servers } = consensus.latest.configuration;
       const role = servers.find(({ id }) => id === target.id)?.role;
-      // Most changes can succeed. The leader must refuse some of the others.
+      // Most changes are valid. The rest include some that the leader must reject.
       const wanted = this.#happens(70) ? this.#sensible(target, role) : this.#anything(target);
-      // Every second change is forced, even if it leaves no working majority.
+      // Set `force` on every second change that is a role assignment or removal. The leader then
+      // applies the change even if it leaves no working majority.
       const mayForce = wanted.kind === 'assign' || wanted.kind === 'remove';
       const force = this.#asked++ % 2 === 0 && mayForce;
       const change: Change = force ? { ...wanted, force } : wanted;
@@ -88,7 +97,7 @@ export class Operators {
     }
   }
 
-  /** Asks `leader` for a membership change. */
+  /** Requests a membership change from `leader`. */
   change(leader: Host, change: Change): void {
     const answer = leader.life?.consensus.change(change);
     if (answer === undefined) return;
@@ -114,35 +123,38 @@ export class Operators {
     return changes[this.#deps.random.int(0, 2)] ?? { kind: 'remove', id };
   }
 
-  /** Asks for a transfer of the leadership. */
+  /** Requests a leadership transfer. */
   transfer(): void {
     const { hosts, random } = this.#deps;
     for (const leader of this.leaders) {
       const { servers } = leader.life?.consensus.latest.configuration ?? { servers: [] };
       const voters = servers.filter(({ id, role }) => role === 'voter' && id !== leader.id);
-      // Most transfers go to a voter. The leader must refuse some of the others.
+      // Most transfers target a voter. The rest include some that the leader must reject.
       const candidates = voters.length > 0 && this.#happens(80) ? voters : hosts;
       const to = candidates[random.int(0, candidates.length - 1)]?.id;
       this.handOver(leader, this.#happens(30) ? undefined : to);
     }
   }
 
-  /** Asks for a transfer in the same turn in which the leader proposes its next write. */
+  /** Requests a transfer in the same turn in which the leader proposes its next write. */
   transferWithNextWrite(): void {
     [this.#nextWriteOn] = this.leaders;
   }
 
-  /** A server is about to hand a command to Raft. */
+  /** Called just before a server proposes a command to Raft. */
   proposing(host: Host): void {
     if (this.#nextWriteOn !== host) return;
     this.#nextWriteOn = undefined;
-    // Not at once: the caller must get the ticket of its proposal first.
+    // Defer the transfer, because the caller must receive its proposal's ticket first.
     queueMicrotask(() => {
       if (!this.#over) this.handOver(host, undefined);
     });
   }
 
-  /** Asks `leader` to transfer the leadership. @param to undefined: to any voter */
+  /**
+   * Asks `leader` to transfer leadership.
+   * @param to the target, or undefined for any voter
+   */
   handOver(leader: Host, to: ServerId | undefined): void {
     const transfer = leader.life?.consensus.transfer(to);
     if (transfer === undefined) return;

@@ -6,40 +6,43 @@ import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 import { electionTimeoutMs } from './world-settings.ts';
 
-/** What an outage needs. */
 export interface OutageDependencies {
   readonly clock: VirtualClock;
   readonly random: Random;
   readonly network: Network;
   readonly hosts: readonly Host[];
   readonly clients: RegisterClients;
-  /** Runs the world until `done` is true, or until the clock shows `endMs`. */
+  /** Runs the world until `done` returns true or the clock reaches `endMs`. */
   readonly runUntil: (endMs: number, done: () => boolean) => Promise<void>;
   readonly log: (line: () => string) => void;
 }
 
 /**
- * The liveness bound: with a majority that can talk, an operation completes within this time. It
- * covers elections, a snapshot transfer of up to 6 election timeouts, and a restore of up to 8.
+ * The liveness bound: with a connected majority, an operation must complete within 40 election
+ * timeouts. That allows up to 6 for a snapshot transfer and up to 8 for restoring it, and leaves
+ * the rest for elections.
  */
 const boundMs = 40 * electionTimeoutMs;
 const bytesPerMs = 64;
 const longestTransferMs = 6 * electionTimeoutMs;
-/** A follower that is away for this long misses more heartbeats than a leader can count. */
+/**
+ * How long the follower stays down. It must be long enough that the leader cannot make up for all
+ * the heartbeats lost meanwhile with a single burst of extra heartbeats.
+ */
 const absenceMs = 10 * electionTimeoutMs;
-/** This many entries make every server take a snapshot and drop the log before it. */
+/** Enough entries to make every server take a snapshot and compact its log. */
 const mostWrites = 90;
 
-/** The ways in which a server is lost until the end of the run. */
+/** The ways in which a server can be lost for the rest of the run. */
 const losses = ['kill', 'power cut', 'hang', 'partition', 'full disk'] as const;
 
 /**
- * Checks liveness in a cluster that has recovered from the random faults. Healing everything hides
- * bugs that only a bare majority has, so this is a bad day from which nobody comes back: one voter
- * is away for a while, and just as it returns, so many others are lost that it is needed.
+ * Checks liveness after the cluster has recovered from the random faults. Healing everything would
+ * hide bugs that appear only with a bare majority, so these faults are permanent: one voter goes
+ * down for a while, and just as it returns, enough others are lost that the quorum depends on it.
  */
 export class Outage {
-  /** Makes the snapshots that servers take from now on slow to send. */
+  /** Padding that makes future snapshots slow to send. */
   snapshotPaddingBytes = 0;
   readonly #deps: OutageDependencies;
 
@@ -47,7 +50,7 @@ export class Outage {
     this.#deps = deps;
   }
 
-  /** @throws Violation when a write or a read does not complete in time */
+  /** @throws Violation if a write or a read does not complete in time */
   async run(): Promise<void> {
     const { clients, network, random } = this.#deps;
     clients.stop();
@@ -56,7 +59,7 @@ export class Outage {
     if (random.int(0, 2) === 0) await this.#restartAsPlain();
     const voters = this.#voters();
     const followers = voters.filter((host) => host !== this.#leader());
-    // A witness cannot serve clients, so it must not be the only one that stays.
+    // A witness cannot serve clients, so it must not be the only survivor.
     const returning = followers.find(({ isWitness }) => !isWitness);
     if (returning === undefined) return;
     await this.#leaveBehind(returning);
@@ -66,11 +69,13 @@ export class Outage {
       const [host] = others.splice(random.int(0, others.length - 1), 1);
       if (host !== undefined) this.#lose(host);
     }
-    // It may come back as a C server, which the leader of this term has known with rounds.
+    // Sometimes bring the server back as an emulated C dqlite server, which does not echo round
+    // numbers, even though the current leader has seen it echo them before.
     if (random.int(0, 2) === 0) returning.isPlain = true;
     returning.start();
     await this.#complete('write', 'with a bare majority');
-    // A write proves the leadership for a while, and would hide a read that cannot prove it.
+    // Wait for the lease that the write renewed to expire. A valid lease would hide a failure to
+    // confirm leadership for the read.
     await this.#wait(2 * electionTimeoutMs);
     await this.#complete('read', 'with a bare majority');
   }
@@ -79,7 +84,7 @@ export class Outage {
     const { hosts, log } = this.#deps;
     log(() => 'all servers restart, and answer as C servers do');
     for (const host of hosts) host.crash('kill');
-    // Messages of the old processes must not meet the new ones.
+    // Let the old processes' messages drain, so that they do not reach the new processes.
     await this.#wait(electionTimeoutMs);
     for (const host of hosts) {
       host.isPlain = true;
@@ -88,7 +93,7 @@ export class Outage {
     await this.#complete('write', 'after a restart');
   }
 
-  /** Stops a follower. In most seeds the others write so much that it will need a snapshot. */
+  /** Stops a follower. In most seeds, the others then write enough that it will need a snapshot. */
   async #leaveBehind(host: Host): Promise<void> {
     const { random } = this.#deps;
     host.crash('kill');
@@ -100,7 +105,8 @@ export class Outage {
 
   #lose(host: Host): void {
     const { hosts, log, network, random } = this.#deps;
-    // A real leader with a full disk hands over, but that duty is not part of the simulation.
+    // Never fill the leader's disk. A real leader would hand over leadership in that case, but the
+    // simulation does not model that.
     const choices = losses.filter((loss) => loss !== 'full disk' || host !== this.#leader());
     const loss = choices[random.int(0, choices.length - 1)] ?? 'kill';
     log(() => `${host.id} is lost for good: ${loss}`);

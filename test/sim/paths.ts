@@ -2,10 +2,12 @@ import type { Random } from '../../src/base/random.ts';
 import type { ServerId } from '../../src/raft/types.ts';
 import type { NetworkOptions } from './network.ts';
 
-/** The longest delay after all faults have ended. */
+/** The maximum delay once all faults have ended. */
 const calmDelayMs = 8;
 
-/** The network paths between the hosts. A path leads in one direction. It may be cut or slow. */
+/**
+ * The network paths between the hosts. Each path is unidirectional, and can be cut or slowed down.
+ */
 export class Paths {
   readonly #random: Random;
   readonly #options: NetworkOptions;
@@ -40,7 +42,7 @@ export class Paths {
     return this.#cuts.has(nameOf(from, to));
   }
 
-  /** Draws how long the next message takes. */
+  /** Returns a random delay for the next message. */
   delayMs(from: ServerId, to: ServerId): number {
     const { maxDelayMs, slowMs, slowPercent } = this.#options;
     if (this.happens(slowPercent)) return this.#random.int(0, slowMs);
@@ -48,13 +50,13 @@ export class Paths {
     return this.#random.int(0, longestMs * 10) / 10 + (this.#slow.get(nameOf(from, to)) ?? 0);
   }
 
-  /** Draws whether a fault with this chance happens. After `calm` none does. */
+  /** Returns true with the given probability, or always false after `calm`. */
   happens(percent: number): boolean {
     return !this.#calm && percent > 0 && this.#random.int(0, 99) < percent;
   }
 }
 
-/** A key for the path from one host to another. */
+/** Returns the map key for the path from one host to another. */
 export function nameOf(from: ServerId, to: ServerId): string {
   return `${from}>${to}`;
 }

@@ -14,7 +14,10 @@ const compiler = (await import(join(root, 'scripts/compile-tests.mjs'))) as {
 };
 let compiling: Promise<void> | undefined;
 
-/** The source text with the bug in it. @throws Error when an old text is missing, or is there twice */
+/**
+ * Returns the source code with the bug applied.
+ * @throws Error unless each `find` string occurs exactly once
+ */
 export function planted({ file, patches }: Plantable): string {
   let source = readFileSync(join(root, file), 'utf8');
   for (const { find, replace } of patches) {
@@ -25,7 +28,7 @@ export function planted({ file, patches }: Plantable): string {
   return source;
 }
 
-/** How a program with a planted bug has ended. */
+/** The exit code and output of a program with a planted bug. */
 export interface PlantedRun {
   readonly code: number | null;
   readonly out: string;
@@ -33,8 +36,8 @@ export interface PlantedRun {
 }
 
 /**
- * Runs the TypeScript file `program` in a new process whose threads all have the bug. The source tree
- * does not change.
+ * Runs the TypeScript file `program` in a new process, with the bug planted in all its threads. The
+ * source tree is not modified.
  */
 export async function runPlanted(
   bug: Plantable,
@@ -58,7 +61,7 @@ export async function runPlanted(
   }
 }
 
-/** The names of the tests and assertions that have failed in a TAP report. */
+/** Returns the names of the failed tests and assertions in a TAP report. */
 export function failuresIn(report: string): string[] {
   return [...report.matchAll(/^ *not ok \d+ - (.*?)(?: # time=.*)?$/gm)].map(
     ([, name = '']) => name,

@@ -9,7 +9,10 @@ import { plantedBugs } from './planted-bugs.ts';
 import { seekAll } from './seek.ts';
 import { Violation } from './violation.ts';
 
-/** A search ends at the first seed that finds its bug, so only a failing search runs this many. */
+/**
+ * The maximum number of seeds to try for each planted bug. A search stops at the first seed that
+ * finds its bug, so only a failing search reaches this limit.
+ */
 const SEEDS_LIMIT = numberSetting('SIM_PLANTED', 100);
 
 t.setTimeout(3600 * 1000);

@@ -8,7 +8,7 @@ import { sqlBugs } from './planted-sql-bugs.ts';
 import { storageBugs } from './planted-storage-bugs.ts';
 import { threadBugs } from './planted-thread-bugs.ts';
 
-/** All planted bugs by name. A run of the simulator has one of them at most. */
+/** All planted bugs by name. A simulator run has at most one of them. */
 export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   ...storageBugs,
   ...raftBugs,

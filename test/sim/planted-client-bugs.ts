@@ -1,6 +1,6 @@
 import type { PlantedBug } from './planted-bug.ts';
 
-/** Mistakes of the client library with `exactlyOnce`. */
+/** Bugs in the client library's `exactlyOnce` mode. */
 export const clientBugs: Readonly<Record<string, PlantedBug>> = {
   'a write whose answer was lost is sent again without a question': {
     file: 'packages/client/src/outcomes.ts',

@@ -2,7 +2,10 @@ import type { PlantedBug } from './planted-bug.ts';
 
 const transaction = 'src/gateway/execution/concurrent-transaction.ts';
 
-/** Bugs in concurrent transactions. `test/serializability/rules.ts` has the rules that they break. */
+/**
+ * Deliberately planted bugs in concurrent transactions. The invariants that they violate are in
+ * `test/serializability/rules.ts`.
+ */
 export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
   'a concurrent transaction runs again without its reads': {
     file: transaction,
@@ -40,7 +43,8 @@ export const concurrentBugs: Readonly<Record<string, PlantedBug>> = {
     patches: [
       {
         find: '        drift = repeatStatement(connection, text, format, drift, repeated);\n',
-        // SQLite forgets the violations that this pragma has deferred when it is switched off.
+        // The bug: each replayed statement is wrapped in `defer_foreign_keys`. Turning that pragma
+        // off again makes SQLite forget the violations that it deferred.
         replace: `        connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = ON')).statement?.finalize();
         drift = repeatStatement(connection, text, format, drift, repeated);
         connection.prepare(Buffer.from('PRAGMA defer_foreign_keys = OFF')).statement?.finalize();\n`,

@@ -1,6 +1,6 @@
 import type { PlantedBug } from './planted-bug.ts';
 
-/** Mistakes in the founding of a cluster. */
+/** Bugs in the creation of a new cluster. */
 export const formingBugs: Readonly<Record<string, PlantedBug>> = {
   'a cluster is founded without the servers that do not answer': {
     file: 'src/cluster/forming/next-step.ts',

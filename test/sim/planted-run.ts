@@ -1,6 +1,7 @@
 /**
- * `planted-run.ts BUG SEEDS` runs seeds until one violates an invariant that the bug names, and prints
- * a `Search` as JSON. It is started by seek.ts, in a copy of the code that has the bug.
+ * `planted-run.ts BUG SEEDS` runs seeds until one violates an invariant that the planted bug is
+ * expected to break, and prints a `Search` as JSON. seek.ts runs this program in a copy of the code
+ * that contains the bug.
  */
 import { invariantOf } from './invariants.ts';
 import { plantedBugs } from './planted-bugs.ts';
@@ -10,9 +11,15 @@ import { type ScenarioName, scenarios } from './scenarios.ts';
 import type { Found, Search } from './seek.ts';
 import type { Plan } from './world.ts';
 
-/** A bug that ends this many seeds in other ways most likely names the wrong invariant. */
+/**
+ * Give up after this many seeds have failed in a way that the planted bug does not list in
+ * `violates`. That list is then probably wrong.
+ */
 const MAX_OTHER_FAILURES = 10;
-/** A seed of the forming simulator takes a few milliseconds, so it may run this many times more. */
+/**
+ * A seed of the cluster formation simulator takes only a few milliseconds, so its seed limit is
+ * multiplied by this factor.
+ */
 const FORMING_FACTOR = 200;
 
 const [name = '', limit = '1'] = process.argv.slice(2);

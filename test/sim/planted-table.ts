@@ -1,6 +1,9 @@
 import type { PlantedBug } from './planted-bug.ts';
 
-/** The table of planted bugs for test/sim/README.md. @param found the bugs that were found within `limit` seeds */
+/**
+ * Renders the table of planted bugs for test/sim/README.md.
+ * @param found the bugs that were found within `limit` seeds
+ */
 export function plantedTable(
   bugs: Readonly<Record<string, PlantedBug>>,
   found: ReadonlyMap<string, { readonly seed: number }>,

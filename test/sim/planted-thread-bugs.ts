@@ -1,6 +1,6 @@
 import type { PlantedBug } from './planted-bug.ts';
 
-/** Mistakes between the thread of Raft and the main thread. */
+/** Bugs in the communication between the Raft thread and the main thread. */
 export const threadBugs: Readonly<Record<string, PlantedBug>> = {
   'the lease of a later leadership counts': {
     file: 'src/cluster/raft-thread/shared-lease.ts',

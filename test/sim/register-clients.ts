@@ -8,55 +8,73 @@ import type { Clients } from './service.ts';
 import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** How clients behave. */
+/** The clients' workload and fault model. */
 export interface ClientOptions {
   readonly clients: number;
   readonly registers: number;
-  /** The longest pause between two operations of a client. */
+  /** The maximum think time between a client's operations. */
   readonly maxThinkMs: number;
   readonly timeoutMs: number;
   readonly readPercent: number;
-  /** How often a client asks the server that it knows as the leader. Otherwise it asks any server. */
+  /**
+   * The percentage of requests that a client sends to the server that it believes to be the leader.
+   * The rest go to a random server.
+   */
   readonly loyalPercent: number;
-  /** The longest padding of a command, in words of 8 bytes. */
+  /** The maximum padding of a command, in 8-byte words. */
   readonly maxWords: number;
-  /** How many requests and answers are lost. */
+  /** The percentage of requests and responses that are lost. */
   readonly lossPercent: number;
-  /** How many requests of the client library lose their connection, if not the usual share. */
+  /**
+   * The percentage of requests that lose their connection, for simulations that run the real client
+   * library. Overrides the default in once-clients.ts.
+   */
   readonly brokenPercent?: number;
 }
 
-/** The answer of a server. `refused`: nothing was executed. `unknown`: the client cannot tell. */
+/**
+ * A server's response. `refused` means that nothing was executed, and `unknown` that the client
+ * cannot tell.
+ */
 type Answer =
   | { readonly kind: 'done'; readonly value: number | undefined }
   | { readonly kind: 'refused'; readonly leader: ServerId | undefined }
   | { readonly kind: 'unknown' };
 
-/** The longest delay of a request or an answer. */
+/** The maximum delay of a request or a response. */
 const maxDelayMs = 5;
 
-/** The pause before `insist` tries again. */
+/** The delay before `insist` retries. */
 const retryMs = 10;
 
-/** The longest pause of a client after all faults have ended. More clients pause longer, so that followers can catch up. */
+/**
+ * Returns the maximum pause between a client's operations once all faults have ended. It grows with
+ * the number of clients, which keeps the total load low enough for followers to catch up.
+ */
 export function calmThinkMs(clients: number): number {
   return 150 * clients;
 }
 
-/** Clients that read and write registers, and look for the leader. They record every operation in `Histories`. */
+/**
+ * Clients that find the leader and read and write registers. They record every operation in
+ * `Histories`.
+ */
 export class RegisterClients implements Clients {
   readonly #clock: VirtualClock;
   readonly #random: Random;
   readonly #options: ClientOptions;
   readonly #hosts: readonly Host<RegisterMachine>[];
   readonly #histories: Histories;
-  /** The newest entry whose client knows that it is committed. */
+  /** Returns the index of the last entry that was acknowledged to its client. */
   readonly #acknowledgedIndex: () => number;
   readonly #followerReaders: FollowerReaders | undefined;
   #calm = false;
   #stopped = false;
 
-  /** @param followerReads the random source of clients that read from any server. Undefined: there are none */
+  /**
+   * @param followerReads the random source for clients that read from any server, or undefined if
+   * there are none
+   */
   constructor(
     clock: VirtualClock,
     random: Random,
@@ -97,7 +115,11 @@ export class RegisterClients implements Clients {
     });
   }
 
-  /** The write goes to a register that nobody reads: many writes in doubt would make its history too long to check. */
+  /**
+   * Sends an extra write that is not recorded in any history. It goes to a register that is never
+   * read, because many writes with an unknown outcome would make a checked register's history too
+   * expensive to verify.
+   */
   writeTo(id: ServerId, bytes: number): void {
     const host = this.#hostOf(id);
     host?.mainClock.arrive(() => {
@@ -111,13 +133,13 @@ export class RegisterClients implements Clients {
     this.#calm = true;
   }
 
-  /** From now on the only operations are those of `insist`. */
+  /** Stops all operations except those started by `insist`. */
   stop(): void {
     this.#stopped = true;
     this.#followerReaders?.stop();
   }
 
-  /** Repeats an operation on one server after the other, and calls `done` when it has succeeded. */
+  /** Retries an operation, possibly on different servers, and calls `done` once it succeeds. */
   insist(kind: 'read' | 'write', done: () => void): void {
     const leaders = this.#hosts.filter(({ life }) => life?.service.leadingTerm !== undefined);
     const host = leaders[this.#random.int(0, Math.max(0, leaders.length - 1))];
@@ -175,7 +197,10 @@ export class RegisterClients implements Clients {
     this.#travel(() => this.#ask(host, begun, (answer) => this.#travel(() => end(answer))));
   }
 
-  /** The server executes an operation, or refuses it. A host without a process refuses the connection. */
+  /**
+   * Has the server execute or reject an operation. A host whose process is down refuses the
+   * connection.
+   */
   #ask(host: Host<RegisterMachine>, begun: Begun, answer: (answer: Answer) => void): void {
     const { register, operation } = begun;
     if (host.life === undefined) {
@@ -202,14 +227,17 @@ export class RegisterClients implements Clients {
     });
   }
 
-  /** Reads as a session of the gateway does. The read must see every write that was acknowledged before it began. */
+  /**
+   * Reads the way a gateway session does. The read must see every write that was acknowledged
+   * before it began.
+   */
   #read({ id, life }: Host<RegisterMachine>, read: () => void, refused: () => void): void {
     if (life === undefined) return;
     const { consensus, service } = life;
     const floor = this.#acknowledgedIndex();
     const term = service.leadingTerm;
     const resume = () => {
-      // A session refuses a read, too, when the leadership has changed since the read began.
+      // A real session also rejects a read if leadership has changed since the read began.
       if (service.leadingTerm !== term) {
         refused();
         return;

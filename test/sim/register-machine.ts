@@ -12,12 +12,12 @@ import { type Chain, emptyChain, extendChain } from './chain.ts';
 import type { Service } from './service.ts';
 import { Violation } from './violation.ts';
 
-/** What becomes of a write: `lost` says that it may or may not be committed one day. */
+/** The outcome of a write. A `lost` write may or may not be committed eventually. */
 export type WriteOutcome = 'committed' | 'lost';
 
-/** A command: `register := value`, and a size for the sake of variety. */
+/** Encodes the command `register := value`, with padding to vary its size. */
 export function encodeWrite(register: number, value: number, words: number): Buffer {
-  // Padding of zeros would hide a write that a disk has lost.
+  // Use nonzero padding, because zeros would mask a write that the disk lost.
   const data = Buffer.alloc(8 + 8 * words, 0xa5);
   data.writeUInt32LE(register, 0);
   data.writeUInt32LE(value, 4);
@@ -31,8 +31,9 @@ interface Proposed {
 }
 
 /**
- * The cheap machine of the simulator: numbered registers. It treats its own proposals and the loss of
- * leadership as the SQL state machine does, and remembers by a hash what it applied.
+ * The simulator's lightweight state machine: a set of numbered registers. It handles its own
+ * proposals and the loss of leadership as the SQL state machine does, and keeps a hash of the
+ * entries that it has applied.
  */
 export class RegisterMachine implements Service {
   #proposer: Proposer | undefined;
@@ -50,8 +51,8 @@ export class RegisterMachine implements Service {
   #held: (readonly Applied[])[] | undefined;
 
   /**
-   * @param askLeader see `ClusterView.newestEntry`
-   * @param paddingBytes how much longer than its content the next snapshot is
+   * @param askLeader asks the leader for its last applied entry, like `ClusterView.newestEntry`
+   * @param paddingBytes returns the amount of padding to add to the next snapshot
    */
   constructor(clock: Clock, askLeader: () => Promise<EntryName>, paddingBytes: () => number) {
     this.#paddingBytes = paddingBytes;
@@ -70,13 +71,19 @@ export class RegisterMachine implements Service {
     });
   }
 
-  /** What the gateway of a leader waits for before it reads. */
+  /**
+   * The object through which a leader confirms that it is still the leader before it serves a read,
+   * as the real gateway does.
+   */
   get proof(): LeaderProof {
     assert(this.#proof !== undefined, 'attached before anybody is served');
     return this.#proof;
   }
 
-  /** The same for the gateway of a server that follows. */
+  /**
+   * The object through which a follower waits until its state is fresh enough to serve a read, as
+   * the real gateway does.
+   */
   get followerReads(): FollowerReads {
     assert(this.#followerReads !== undefined, 'attached before anybody is served');
     return this.#followerReads;
@@ -86,7 +93,10 @@ export class RegisterMachine implements Service {
     return { index: this.#index as Index, term: this.#term };
   }
 
-  /** See `SqlStateMachine.follows`. */
+  /**
+   * Whether this server can serve follower reads: it is not the leader or a witness, and is not
+   * restoring a snapshot. Mirrors `SqlStateMachine.follows`.
+   */
   get follows(): boolean {
     const { isWitness, state } = this.#transition ?? {};
     return this.#held === undefined && !isWitness && state !== undefined && state !== 'leader';
@@ -110,7 +120,7 @@ export class RegisterMachine implements Service {
     return transition?.state === 'leader' && transition.ready ? transition.term : undefined;
   }
 
-  /** Leading, and handing leadership over: writes are refused. */
+  /** Whether this server is handing over leadership, and therefore rejects writes. */
   get transferring(): boolean {
     return this.#transition?.transferring === true;
   }
@@ -123,7 +133,7 @@ export class RegisterMachine implements Service {
     return [...this.#registers].sort(([a], [b]) => a - b).join(' ');
   }
 
-  /** Proposes a write; `done` is called once, unless this machine dies first. */
+  /** Proposes a write. `done` is called exactly once, unless the process dies first. */
   write(command: Buffer, done: Proposed['done']): void {
     const term = this.leadingTerm;
     assert(term !== undefined && this.#proposer !== undefined, 'only a leader is asked to write');
@@ -147,7 +157,7 @@ export class RegisterMachine implements Service {
       if (proposed?.ticket !== ticket) {
         throw new Violation(`entry ${entry.index} commits a proposal that is not the next one`);
       }
-      // Own commands come without their bytes when Raft is on another thread.
+      // When Raft runs on another thread, locally proposed commands come back without their data.
       const data = proposed?.command ?? entry.data;
       this.#index = entry.index;
       this.#term = entry.term;
@@ -187,7 +197,7 @@ export class RegisterMachine implements Service {
 
   async restore({ meta, data }: Snapshot): Promise<void> {
     assert(this.leadingTerm === undefined, 'a leader needs no snapshot');
-    // What waits for an older snapshot is part of this one.
+    // Drop any entries that were buffered for an older snapshot, since this snapshot includes them.
     const held: (readonly Applied[])[] = [];
     this.#held = held;
     const content = await contentOf(data).catch((error: unknown) => {

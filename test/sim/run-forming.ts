@@ -3,19 +3,20 @@ import { type FormingFaults, FormingWorld } from './forming-world.ts';
 import { takeTurns } from './turns.ts';
 import { Violation } from './violation.ts';
 
-/** How long servers may take to be in one cluster after the last fault. */
+/** How long the servers may take to form one cluster after the last fault. */
 const PATIENCE_MS = 45_000;
-/** So long servers are watched that have lost too much, and must wait for an operator. */
+/** How long to observe servers that have lost too much data and must wait for an operator. */
 const WATCHED_MS = 10_000;
 
-/** What a run has shown. */
+/** The result of a run. */
 export type FormingOutcome =
   | { readonly kind: 'passed' }
   | { readonly kind: 'failed'; readonly error: Violation; readonly lines: readonly string[] };
 
 /**
- * Starts `count` servers on empty directories, in the order that belongs to the seed: the seeds from 0 to count! - 1 have every
- * order. With `crashes` servers crash, lose their directories, and do not always hear each other.
+ * Starts `count` servers on empty directories, in an order that the seed determines. Seeds 0 to
+ * count! - 1 cover every order. With `crashes`, servers also crash, lose their directories and drop
+ * messages.
  */
 export async function runForming(
   seed: number,
@@ -32,7 +33,8 @@ export async function runForming(
         latencyMs: [10, 300, 2000][random.int(0, 2)] ?? 0,
       }
     : { order, losing: 0, untilMs: 0, latencyMs: 0 };
-  // Without a majority of the data nobody can go on alone. There must not be a second cluster even then.
+  // If a majority loses its data, the cluster cannot recover unaided. Even then, no second cluster
+  // may form.
   const mustEnd = faults.losing * 2 < count;
   const endMs = faults.untilMs + (mustEnd ? PATIENCE_MS : WATCHED_MS);
   const world = new FormingWorld(random, count, faults);
@@ -45,7 +47,10 @@ export async function runForming(
   return error === undefined ? { kind: 'passed' } : { kind: 'failed', error, lines: world.lines };
 }
 
-/** The order with this number among all orders of the numbers below `count`. */
+/**
+ * Numbers all the permutations of the integers 0 to `count` - 1, and returns the one with the given
+ * `number`.
+ */
 function orderOf(number: number, count: number): number[] {
   const left = Array.from({ length: count }, (_, at) => at);
   let rest = number;

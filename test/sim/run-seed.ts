@@ -5,17 +5,20 @@ import { type Plan, type Summary, World } from './world.ts';
 export type Outcome = {
   readonly seed: number;
   readonly summary: Summary;
-  /** The newest lines of the trace. */
+  /** The last lines of the trace. */
   readonly lines: readonly string[];
 } & ({ readonly kind: 'passed' } | { readonly kind: 'failed'; readonly error: unknown });
 
-/** Every tenth seed runs the real databases and gateway. The others run a small state machine, which is faster. */
+/**
+ * Every tenth seed runs the real SQL databases and gateway (the layer that serves client sessions).
+ * The others run a small, faster state machine.
+ */
 const sqlEvery = 10;
 
 /**
- * Runs the simulated cluster of one seed.
- * @param keep how many lines of the trace to keep. 0 is much faster
- * @param plan a kind of world that gets random faults, or a scenario
+ * Simulates the cluster for one seed.
+ * @param keep the number of trace lines to keep; 0 is much faster
+ * @param plan either a kind of workload to run under random faults, or a scripted scenario
  */
 export async function runSeed(
   seed: number,
@@ -25,7 +28,7 @@ export async function runSeed(
   await loadHashing();
   const world = new World(seed, plan, keep);
   const failed = (error: unknown) => world.fail(error);
-  // An error that nothing catches stops the daemon. Here it fails the seed.
+  // An uncaught error would stop the real daemon, so here it fails the seed.
   process.on('unhandledRejection', failed);
   process.on('uncaughtException', failed);
   try {

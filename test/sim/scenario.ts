@@ -7,25 +7,28 @@ import type { Stage } from './stage.ts';
 import { drawSettings, type WorldSettings } from './world-settings.ts';
 
 /**
- * A directed test: a small, otherwise healthy cluster in which a script provokes one situation that
- * random faults rarely reach. The seed still decides every delay, and the same invariants apply.
+ * A directed test: a small, otherwise healthy cluster in which a script provokes a situation that
+ * random faults rarely reach. The seed still determines every delay, and the same invariants apply.
  */
 export interface Scenario {
-  /** The default is `registers`. */
+  /**
+   * The workload that the simulated cluster runs. Defaults to `registers`, a small key-value state
+   * machine.
+   */
   readonly kind?: WorldSettings['kind'];
-  /** The number of servers, which are all voters. The default is three. */
+  /** The number of servers, all of them voters. Defaults to three. */
   readonly servers?: number;
   /** Whether Raft has its own thread on each server. */
   readonly hasThreads?: true;
-  /** Whether servers often draw the same election timeout. */
+  /** Whether servers often pick the same election timeout. */
   readonly hasTies?: true;
   /** Whether some clients read from followers. */
   readonly hasFollowerReads?: true;
   /** Whether the run ends with the liveness check of outage.ts. */
   readonly endsWithOutage?: true;
-  /** The rule of test/serializability/rules.ts that concurrent transactions must keep. */
+  /** The rule from test/serializability/rules.ts that concurrent transactions must preserve. */
   readonly rule?: string;
-  /** How long the script is repeated. */
+  /** How long to keep repeating the script. */
   readonly faultyMs?: number;
   readonly maxRestoreMs?: number;
   readonly raft?: Partial<RaftOptions>;
@@ -36,7 +39,10 @@ export interface Scenario {
   readonly play?: (stage: Stage) => Promise<void>;
 }
 
-/** Draws the settings of an ordinary seed, and replaces those that would get in the script's way. */
+/**
+ * Generates the settings of an ordinary seed, and overrides those that would interfere with the
+ * script.
+ */
 export function scenarioSettings(random: Random, scenario: Scenario): WorldSettings {
   const { kind = 'registers', servers = 3, faultyMs = 1200, maxRestoreMs = 0 } = scenario;
   let drawn: WorldSettings;

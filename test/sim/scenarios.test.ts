@@ -7,7 +7,8 @@ const seeds = numberSetting('SCENARIO_SEEDS', { short: 1, full: 1, nightly: 10 }
 
 t.setTimeout(300_000 + seeds * 100_000);
 
-// A scenario that failed on its own would appear to find every planted bug that names it.
+// Every scenario must pass on the unmodified code. Scenarios are used to detect deliberately
+// planted bugs, and one that failed even without a bug would seem to detect them all.
 for (const [name, scenario] of Object.entries(scenarios)) {
   t.test(`every invariant holds in the scenario "${name}"`, async (t) => {
     for (let seed = 1; seed <= seeds; seed++) {

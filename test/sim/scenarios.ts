@@ -4,12 +4,12 @@ import type { Scenario } from './scenario.ts';
 import { isClosedSegment, type Stage } from './stage.ts';
 import { electionTimeoutMs } from './world-settings.ts';
 
-/** Three entries of this size fill a segment of the log. */
+/** Three entries of this size fill one of the scenarios' 4 KiB log segments. */
 const LARGE_BYTES = 1200;
 
 const noSnapshots = { snapshotThreshold: 1000 };
 const frequentSnapshots = { snapshotThreshold: 3, snapshotTrailing: 0 };
-/** Without writes all logs stay equal, so that any server can win an election. */
+/** Without writes, all logs stay equal, so any server can win an election. */
 const onlyReaders = { readPercent: 100 };
 const busyWriters = { clients: 6, maxThinkMs: 4, readPercent: 30 };
 
@@ -27,7 +27,8 @@ const storageScenarios = {
     servers: 1,
     raft: { snapshotThreshold: 16, snapshotTrailing: 0 },
     clients: onlyReaders,
-    // Only the first snapshot of a server covers all of its closed segments, so one round is enough.
+    // Allow time for only one round of the script. This scenario needs a snapshot that removes all
+    // of the server's closed segments, and only the first snapshot does that.
     faultyMs: 400,
     async play(stage) {
       const [server] = stage.cast();
@@ -37,7 +38,8 @@ const storageScenarios = {
         stage.write(server, 1, LARGE_BYTES);
         await stage.until(() => index() > before, 1);
       }
-      // This entry goes into the open segment, whose name does not tell where it begins.
+      // Write one more entry, which goes into the open segment. That segment's name does not
+      // include its first index, so recovery has to derive the index from the other files.
       await stage.wait(2);
       stage.write(server);
       await stage.until(() => !server.disk.paths.some(isClosedSegment), 0.2);
@@ -63,7 +65,8 @@ const storageScenarios = {
       const [leader, successor, follower] = stage.cast();
       stage.separate(follower, leader, successor);
       stage.nemesis.operators.handOver(leader, successor.id);
-      // The follower misses only the request for its vote, so its next message has a term and an entry.
+      // Reconnect the follower once the election is under way. It thus misses only the vote
+      // request, and the next message that it receives carries both a new term and an entry.
       await stage.untilCue(leader, 'stores a vote');
       stage.nemesis.repairNetwork();
       await stage.untilCue(follower, 'stores a vote');
@@ -90,7 +93,8 @@ const storageScenarios = {
     async play(stage) {
       const [deposed] = await diverge(stage, LARGE_BYTES);
       stage.nemesis.repairNetwork();
-      // Half of the power cuts interrupt the truncation, and the others follow it.
+      // Half of the time, cut the power while the deposed leader is truncating its log. Otherwise
+      // cut it after the truncation.
       if (stage.random.int(0, 1) === 0) await stage.untilCue(deposed, 'removes a segment');
       else await stage.wait(electionTimeoutMs);
       await stage.wait(0, 4);
@@ -213,7 +217,7 @@ const leaseScenarios = {
     faultyMs: 2500,
     async play(stage) {
       const [leader, candidate, follower] = await loseOneFollower(stage);
-      // The delay grows in steps, so that the leader never misses its quorum.
+      // Increase the delay gradually, so that the leader never loses its quorum.
       for (const share of [0.3, 0.6, 0.9]) {
         stage.network.slow(follower.id, leader.id, share * electionTimeoutMs);
         await stage.wait(electionTimeoutMs / 2);
@@ -256,7 +260,8 @@ const leaseScenarios = {
       const [leader, follower] = stage.cast();
       leader.life?.holdUp(30);
       await stage.wait(40);
-      // The answer of the leader is likely to be on its way, and the follower gets it late.
+      // By now the leader's response to a follower read is probably in flight. Stall the follower's
+      // main thread, so that it receives that response late.
       follower.life?.holdUp(2 * electionTimeoutMs);
       follower.stalled = true;
       await stage.wait(electionTimeoutMs, 1.5 * electionTimeoutMs);
@@ -360,15 +365,21 @@ const all = { ...storageScenarios, ...raftScenarios, ...leaseScenarios, ...sqlSc
 
 export type ScenarioName = keyof typeof all;
 
-/** The directed scenarios by name. The real code must pass them, and planted bugs name the one that exposes them. */
+/**
+ * The directed scenarios by name. The real code must pass them all. A planted bug can name the
+ * scenario that exposes it.
+ */
 export const scenarios: Readonly<Record<ScenarioName, Scenario>> = all;
 
-/** A healthy cluster whose clients all run concurrent transactions of the rule with this text in its name. */
+/**
+ * Returns a fault-free scenario in which all clients run concurrent transactions that compete over
+ * one invariant from test/serializability/rules.ts. `rule` is a substring of that invariant's name.
+ */
 function contention(rule: string): Scenario {
   return { kind: 'concurrent', rule, faultyMs: 600, clients: busyWriters, raft: noSnapshots };
 }
 
-/** Cuts a follower off while the others commit `writes` entries, and returns it. */
+/** Isolates a follower while the others commit `writes` entries, and returns that follower. */
 async function leaveBehind(
   stage: Stage,
   writes: number,
@@ -384,7 +395,7 @@ async function leaveBehind(
     stage.write(leader, 2, bytes);
     await stage.wait(8);
   }
-  // The others need a moment to write their snapshots.
+  // Give the others time to write their snapshots.
   await stage.wait(20);
   stage.nemesis.repairNetwork();
   return absent;
@@ -392,7 +403,7 @@ async function leaveBehind(
 
 /**
  * Isolates the leader, which then appends a membership change and many commands that are never
- * committed. Returns when the others have elected its successor.
+ * committed. Resolves once the others have elected a successor.
  */
 async function diverge(
   stage: Stage,
@@ -406,7 +417,10 @@ async function diverge(
   return [leader, successor, successor === first ? second : first];
 }
 
-/** Adds a spare that has no host, or removes it. The quorum stays the same. */
+/**
+ * Makes a harmless membership change: adds or removes a spare member that does not exist as a
+ * simulated host. Spares do not vote, so the quorum is unchanged.
+ */
 function toggleSpare(stage: Stage, leader: Host, number: number): void {
   const id = BigInt(number) as ServerId;
   const { servers = [] } = leader.life?.consensus.latest.configuration ?? {};
@@ -418,7 +432,10 @@ function toggleSpare(stage: Stage, leader: Host, number: number): void {
   );
 }
 
-/** Cuts the leader off from one follower until that one wants an election. The lease then rests on the other. */
+/**
+ * Cuts the leader off from one follower until that follower starts campaigning. In this
+ * three-server cluster, the leader's lease then depends on the remaining follower alone.
+ */
 async function loseOneFollower(
   stage: Stage,
 ): Promise<[leader: Host, candidate: Host, follower: Host]> {
@@ -428,7 +445,7 @@ async function loseOneFollower(
   return [leader, candidate, follower];
 }
 
-/** The old leader gets reads and writes while its successor already commits. */
+/** Sends reads and writes to the old leader while its successor is already committing. */
 async function handOverUnheard(stage: Stage): Promise<void> {
   const [leader, successor, third] = stage.cast();
   stage.clients.probe(leader.id);

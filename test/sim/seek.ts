@@ -4,7 +4,7 @@ import { plantedBugs } from './planted-bugs.ts';
 
 /** The seed that found a planted bug. */
 export interface Found {
-  /** The search counts up from seed 1. */
+  /** Seeds are tried in order, starting at 1. */
   readonly seed: number;
   readonly invariant: Invariant;
 }
@@ -12,7 +12,10 @@ export interface Found {
 /** The result of the search for one bug. */
 export interface Search {
   readonly found: Found | undefined;
-  /** Seeds that failed for a reason that the bug does not name, and so do not count. */
+  /**
+   * The seeds that failed by violating an invariant that the bug does not list. They do not count
+   * as finding the bug.
+   */
   readonly otherFailures: readonly string[];
   readonly cpuSeconds: number;
 }
@@ -27,7 +30,10 @@ async function seek(name: string, seeds: number): Promise<Search> {
   return JSON.parse(out);
 }
 
-/** Looks for several bugs, `parallel` at a time and each in up to `seeds` seeds, and reports each result. */
+/**
+ * Searches for several bugs, `parallel` at a time and with up to `seeds` seeds each, and reports
+ * each result.
+ */
 export async function seekAll(
   names: readonly string[],
   seeds: number,

@@ -4,7 +4,9 @@ import { type Chain, sameChain } from './chain.ts';
 import type { LogMirror, MirrorEntry } from './log-mirror.ts';
 import { Violation } from './violation.ts';
 
-/** A write that was handed to the disk: what the disk holds once the write is durable. */
+/**
+ * A write that was submitted to the disk, described by what the disk will hold once it is durable.
+ */
 export interface Issued {
   readonly write: number;
   readonly vote: Vote | undefined;
@@ -15,26 +17,31 @@ export interface Issued {
 
 /** What the checkers know about one server. */
 export interface ServerRecord {
-  /** The log as Raft has it in memory. */
+  /** Raft's in-memory log. */
   log: LogMirror;
   /** The durable part of the log. */
   durable: LogMirror;
   durableVote: Vote | undefined;
   durableSnapshot: number;
-  /** The writes that are not durable yet, oldest first. */
+  /** The writes that are not yet durable, oldest first. */
   issued: Issued[];
   appliedIndex: number;
   appliedChain: Chain;
   transition: Transition | undefined;
-  /** The term in which this server told another server to take over the leadership. */
+  /** The term in which this server told another server to take over as leader. */
   handedOverIn: number | undefined;
   /** Whether this server was a voter when it last became leader. */
   electedAsVoter: boolean;
-  /** The newest membership change in its log; `before` is the index of the previous change. */
+  /**
+   * The latest membership change in the server's log. `before` is the index of the previous change.
+   */
   started: { readonly index: number; readonly term: number; readonly before: number } | undefined;
 }
 
-/** A leader that has told another server to take over must not append commands: they would be lost. */
+/**
+ * Checks that a leader appends no commands after telling another server to take over, since they
+ * would be lost.
+ */
 export function checkHandover(
   id: ServerId,
   { handedOverIn }: ServerRecord,
@@ -45,10 +52,14 @@ export function checkHandover(
   throw new Violation(`${id} appends ${late.index} after it told another server to take over`);
 }
 
-/** A leader must not append commands after its own removal or demotion: they would be lost when it steps down. */
+/**
+ * Checks that a leader appends no commands after its own removal or demotion, since they would be
+ * lost when it steps down.
+ */
 export function checkDeposed(id: ServerId, record: ServerRecord, { append }: Persist): void {
   const { electedAsVoter, transition } = record;
-  // A server may become leader before its demotion is committed. It cannot know yet whether it must step down.
+  // Exempt a server that was not a voter when it was elected. Its demotion may not be committed
+  // yet, so it cannot know whether it must step down.
   if (transition?.state !== 'leader' || !electedAsVoter) return;
   const { configuration, term } = transition;
   if (configuration.servers.some((server) => server.id === id && server.role === 'voter')) return;
@@ -57,7 +68,10 @@ export function checkDeposed(id: ServerId, record: ServerRecord, { append }: Per
   throw new Violation(`${id} appends ${late.index} after its own removal or demotion`);
 }
 
-/** After a restart the disk holds everything that was durable. Writes that were under way may be there or not. */
+/**
+ * Checks that everything durable has survived a restart. Writes that were in flight may or may not
+ * have survived.
+ */
 export function checkKept(
   id: ServerId,
   before: ServerRecord,

@@ -4,35 +4,37 @@ import type { CheckpointedMachine } from '../../src/pages/checkpoint-port.ts';
 import type { Proposer } from '../../src/replica/proposer.ts';
 import type { Chain } from './chain.ts';
 
-/** What one process serves its clients: a state machine, and whatever stands before it. */
+/** What a process offers its clients: a state machine, and any layers in front of it. */
 export interface Service extends CheckpointedMachine {
-  /** Before anything else: the way to Raft. */
+  /** Connects the service to Raft. Must be called first. */
   attach(consensus: Consensus, proposer: Proposer): void;
-  /** The newest entry applied. */
+  /** The index of the last applied entry. */
   readonly index: number;
-  /** A snapshot is taking the place of what it holds: its state is that of no index. */
+  /** Whether a snapshot is being restored, during which the state corresponds to no index. */
   readonly restoring: boolean;
-  /** The term in which clients may be served here. */
+  /** The term in which this server may serve clients as leader. */
   readonly leadingTerm: Term | undefined;
-  /** Hash of what was applied, where the machine keeps one. */
+  /** The hash of the applied entries, if the state machine keeps one. */
   readonly chain: Chain | undefined;
-  /** Equal for equal states only. */
+  /** Returns a string that is equal only for equal states. */
   image(): string;
 }
 
-/** Clients of the services of a world. */
+/** The clients of a simulated world. */
 export interface Clients {
-  /** Writes that they know to have happened. */
+  /** The number of acknowledged writes. */
   readonly acknowledged: number;
-  /** Reads that were answered. */
+  /** The number of completed reads. */
   readonly reads: number;
   start(): void;
-  /** Reads once more than they would by themselves, where whoever is asked may be about to be deposed. */
+  /** Sends one extra read to a server that may be about to be deposed. */
   probe(id: ServerId): void;
   /** Sends one extra write of about `bytes` to a server, and does not retry it. */
   writeTo(id: ServerId, bytes: number): void;
-  /** Nothing is lost any more, and everybody takes his time. */
+  /** Stops losing requests and reduces the load. */
   calm(): void;
-  /** At the end, when all hosts agree: what clients were told that cannot be. */
+  /**
+   * Describes any impossible result that the clients saw. Called at the end, once all hosts agree.
+   */
   check(): string | undefined;
 }

@@ -2,14 +2,15 @@ import t from 'tap';
 import { numberSetting } from '../support/settings.ts';
 import { type Outcome, runSeed } from './run-seed.ts';
 
-/** How many lines of the trace are printed for a seed that failed. */
+/** The number of trace lines to print for a failed seed. */
 const shownLines = 200;
 const seeds = numberSetting('SIM_SEEDS', { short: 20, full: 150, nightly: 2000 });
 
 t.setTimeout(300_000 + seeds * 3000);
 
 t.test('two runs of one seed are equal, with registers and with SQL', async (t) => {
-  // In seeds 30 and 33 a server gets the pages that it lacks.
+  // Seeds 30 and 33 are included because they cover incremental snapshot transfer, in which a
+  // server catches up by receiving only the pages that it lacks.
   for (const seed of [7, 11, 20, 30, 33]) {
     const [first, second] = [await runSeed(seed, 1e6), await runSeed(seed, 1e6)];
     t.equal(first.summary.hash, second.summary.hash, `seed ${seed}`);
@@ -32,7 +33,10 @@ if (seed > 0) {
   });
 }
 
-/** Reports a seed. For a failure it shows the error, the last events, and the command that runs the seed again. */
+/**
+ * Reports a seed's outcome. A failure includes the error, the last events and the command that
+ * reproduces it.
+ */
 function report(
   t: { pass: (m: string) => void; fail: (m: string, x: object) => void },
   outcome: Outcome,

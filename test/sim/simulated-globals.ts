@@ -1,12 +1,12 @@
 import type { Random } from '../../src/base/random.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** A timer of the simulated clock, in place of that of Node.js. */
+/** A simulated timer that replaces a Node.js timer. */
 type Timer = ReturnType<VirtualClock['after']> | undefined;
 
 /**
- * Programs for applications, such as the client library, take time and chance from the globals of JavaScript. Until the returned function is
- * called, they get those of a simulated world.
+ * Replaces JavaScript's global sources of time and randomness with simulated ones, for code that
+ * uses them directly, such as the client library. Returns a function that restores them.
  */
 export function simulateGlobals(clock: VirtualClock, random: Random): () => void {
   const replaced: [object, string, PropertyDescriptor | undefined][] = [];

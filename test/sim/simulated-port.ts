@@ -3,33 +3,34 @@ import type { Random } from '../../src/base/random.ts';
 import type { Port } from '../../src/threads/channel.ts';
 import type { HostClock } from './host-clock.ts';
 
-/** How long messages wait until a thread looks at them. Times are in milliseconds. */
+/** How long messages wait before a thread handles them, in milliseconds. */
 export interface PortOptions {
   readonly maxDelayMs: number;
-  /** How many of a hundred messages find the thread busy, and for how long at most. */
+  /** The percentage of messages that find the thread busy. It stays busy for up to `maxBusyMs`. */
   readonly busyPercent: number;
   readonly maxBusyMs: number;
 }
 
 /**
- * One end of a message port between the two threads of a simulated host. Messages arrive in order, some time later, as
- * copies. Transferred memory is gone on the sender's side, as with real ports.
+ * One end of a message port between the two threads of a simulated host. Messages are cloned, and
+ * delivered in order after a delay. Transferred buffers are detached from the sender, as with a
+ * real port.
  */
 export class SimulatedPort implements Port {
   /** The other end. */
   readonly other: SimulatedPort;
   readonly #world: Clock;
-  /** Of the thread that has this end. */
+  /** The clock of the thread that owns this end. */
   readonly #clock: HostClock;
   readonly #random: Random;
   readonly #options: PortOptions;
   #receive: (message: unknown) => void = () => {};
-  /** Messages to this end that have not arrived, the oldest first. */
+  /** The messages in flight to this end, oldest first. */
   readonly #underWay: unknown[] = [];
   #calm = false;
   #arrivesAt = 0;
 
-  /** @param clocks of the thread with this end, and of the thread with the other end */
+  /** @param clocks the clocks of the threads that own this end and the other end */
   constructor(
     world: Clock,
     clocks: readonly [HostClock, HostClock],
@@ -53,12 +54,12 @@ export class SimulatedPort implements Port {
     this.other.#deliver(structuredClone(message, { transfer: [...transfer] }));
   }
 
-  /** Messages that are sent to this end from now on do not arrive before `byMs` have passed. */
+  /** Holds back future messages to this end until `byMs` has elapsed. */
   holdUp(byMs: number): void {
     this.#arrivesAt = Math.max(this.#arrivesAt, this.#world.now() + byMs);
   }
 
-  /** From now on the thread with this end is never busy for long. */
+  /** Stops simulating long delays on the thread that owns this end. */
   calm(): void {
     this.#calm = true;
   }
@@ -67,7 +68,8 @@ export class SimulatedPort implements Port {
     this.#underWay.push(message);
     const now = this.#world.now();
     this.#arrivesAt = Math.max(this.#arrivesAt, now + this.#delayMs());
-    // The oldest message, not this one: rounding of times must not change the order.
+    // Deliver the oldest message rather than this one, so that rounding errors cannot reorder
+    // messages.
     const arrive = this.#clock.ofThisLife(() => this.#receive(this.#underWay.shift()));
     this.#world.after(this.#arrivesAt - now, arrive);
   }

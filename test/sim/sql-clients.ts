@@ -13,20 +13,20 @@ import type { SqlService } from './sql-service.ts';
 import { Violation } from './violation.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** Error codes which say for certain that nothing was executed. */
+/** Error codes that guarantee that nothing was executed. */
 const certainCodes: ReadonlySet<number> = new Set([5, 517, 10250]);
 
-/** Clients that read from any server. */
+/** The number of extra clients that read from random servers, including followers. */
 const followerReaders = 2;
 
-/** The longest delay between a client and a server. */
+/** The maximum delay between a client and a server. */
 const maxDelayMs = 2;
 
 const schema =
   'CREATE TABLE IF NOT EXISTS registers (id INTEGER PRIMARY KEY, value INTEGER);' +
   'CREATE TABLE IF NOT EXISTS journal (number INTEGER)';
 
-/** The server answered with an error. */
+/** An error response from the server. */
 class Refused extends Error {
   readonly code: number;
 
@@ -37,10 +37,12 @@ class Refused extends Error {
 }
 
 /**
- * Clients that send requests of the dqlite protocol to the gateways. They look for the leader, then read and write two
- * tables. `registers` holds one value for each register. `journal` gets a new line in the same transaction as some of the
- * writes: each acknowledged line must be there once, and no refused line. With a `rule` their transactions take no lock, and most of them
- * are those of the rule: see `rules.ts`.
+ * Clients that send dqlite protocol requests to the simulated servers. They find the leader, and
+ * then read and write two tables. `registers` holds one value per register. Some writes also add a
+ * numbered row (a *line*) to `journal` in the same transaction: every acknowledged line must appear
+ * exactly once, and no rejected line may appear. If `rule` is set, the clients use concurrent
+ * transactions, which do not take the write lock up front, and most of those exercise that
+ * invariant from test/serializability/rules.ts.
  */
 export class SqlClients implements Clients {
   readonly #clock: VirtualClock;
@@ -48,7 +50,7 @@ export class SqlClients implements Clients {
   readonly #options: ClientOptions;
   readonly #hosts: readonly Host<SqlService>[];
   readonly #histories: Histories;
-  /** The random source of clients that read from any server. Undefined: there are none. */
+  /** The random source for clients that read from any server, or undefined if there are none. */
   readonly #followerReads: Random | undefined;
   readonly #begin: Buffer;
   readonly #rule: string | undefined;
@@ -129,7 +131,7 @@ export class SqlClients implements Clients {
     }
   }
 
-  /** Reads from any server, on a connection that stays open for some reads. */
+  /** Reads from random servers, reusing each connection for a few reads. */
   async #readAnywhere(random: Random): Promise<void> {
     for (;;) {
       const host = this.#hosts[random.int(0, this.#hosts.length - 1)];
@@ -151,7 +153,10 @@ export class SqlClients implements Clients {
     }
   }
 
-  /** Reads from one server, which may have been deposed. It must refuse, or answer with current data. */
+  /**
+   * Reads from a server that may have been deposed. It must either reject the read or return
+   * current data.
+   */
   async #probe(host: Host<SqlService>): Promise<void> {
     this.#probing.add(host.id);
     let connection = this.#probes.get(host.id);
@@ -171,11 +176,12 @@ export class SqlClients implements Clients {
     }
   }
 
-  /** Adds a line to the journal, on a connection of its own. */
+  /** Adds a line to the journal on a separate connection. */
   async #addLine(host: Host<SqlService>, bytes: number): Promise<void> {
     const line = ++this.#lines;
     const connection = this.#dial(host);
-    // The padding is a blob in the same column, which `#readJournal` skips.
+    // Pad the write to about `bytes` by inserting a second row that holds a blob. `#readJournal`
+    // skips such rows.
     const insert = 'INSERT INTO journal VALUES (?), (zeroblob(?))';
     try {
       await this.#call(connection, request.open('main.db'));
@@ -195,7 +201,7 @@ export class SqlClients implements Clients {
     });
   }
 
-  /** Asks any server for the leader, and opens the database on the leader. */
+  /** Asks a random server for the leader, and opens the database there. */
   async #connect(): Promise<GatewayConnection> {
     let connection = this.#dial(this.#hosts[this.#random.int(0, this.#hosts.length - 1)]);
     const leader = await this.#call(connection, request.leader());
@@ -216,7 +222,8 @@ export class SqlClients implements Clients {
   }
 
   async #operate(connection: GatewayConnection): Promise<void> {
-    // After the last fault the world counts the writes to registers.
+    // Stop running the invariant's transactions once the faults have ended, because the check that
+    // the cluster has recovered counts only writes to registers.
     const triesRule = this.#rule !== undefined && !this.#calm && this.#random.int(0, 3) > 0;
     if (triesRule) return this.#tryRule(connection, this.#rule);
     const register = this.#anyRegister();
@@ -260,11 +267,13 @@ export class SqlClients implements Clients {
     try {
       await this.#call(connection, this.#begin);
       const writes = [request.execSql('INSERT INTO journal VALUES (?)', [line]), upsert(begun)];
-      // The line takes the lock, because SQLite chooses its rowid: so the transaction takes it half-way.
+      // The journal INSERT takes the write lock, because SQLite has to choose its rowid. In a
+      // concurrent transaction, run it last, so that the transaction has already written without
+      // the lock by the time it acquires it.
       if (this.#rule !== undefined) writes.reverse();
       for (const write of writes) await this.#call(connection, write);
     } catch (error) {
-      // The client has not sent COMMIT: the transaction cannot have happened.
+      // The client never sent COMMIT, so the transaction cannot have committed.
       this.#histories.forget(begun);
       this.#refusedLines.add(line);
       throw error;
@@ -304,7 +313,7 @@ export class SqlClients implements Clients {
     if (wrong !== undefined) throw new Violation(`line ${wrong} was refused and is in the journal`);
   }
 
-  /** Runs a query. @returns the first column of all rows */
+  /** Runs a query and returns the first column of every row. */
   async #column(connection: GatewayConnection, query: Buffer): Promise<number[]> {
     const values: number[] = [];
     let response = await this.#call(connection, query);

@@ -21,15 +21,21 @@ import { mix } from './chain.ts';
 import type { HostClock } from './host-clock.ts';
 import type { Service } from './service.ts';
 
-/** Settings of a server that the seed decides, unless a scenario fixes them. */
+/** Server settings that the seed determines, unless a scenario overrides them. */
 export interface SqlTraits {
-  /** A statement moves to an SQL thread after this many steps of SQLite, or never if it is 0. */
+  /** A statement moves to an SQL thread after this many SQLite steps, or never if this is 0. */
   readonly stepsHere?: number;
-  /** Whether an entry holds only one page, so that nearly all transactions have several parts. */
+  /**
+   * Whether a log entry holds only one page, so that nearly all transactions are split across
+   * several entries.
+   */
   readonly hasParts?: boolean;
 }
 
-/** The real thing in one process: page store, SQL state machine, engine, gateway. Sessions are served by `gateway`. */
+/**
+ * The real page store, SQL state machine, engine and gateway of one process. `gateway` serves the
+ * sessions.
+ */
 export class SqlService implements Service {
   readonly chain = undefined;
   readonly #id: ServerId;
@@ -39,13 +45,13 @@ export class SqlService implements Service {
   readonly #askLeader: () => Promise<EntryName>;
   readonly #store: PageStore;
   readonly #machine: SqlStateMachine;
-  /** A statement moves to an SQL thread after so many steps of SQLite. 0: none does. */
+  /** A statement moves to an SQL thread after this many SQLite steps, or never if this is 0. */
   readonly #stepsHere: number;
   #gateway: Gateway | undefined;
 
   /**
-   * @param stopped called when the machine or the engine cannot go on, which must not happen
-   * @param askLeader see `ClusterView.newestEntry`
+   * @param stopped called if the state machine or the engine fails fatally, which must never happen
+   * @param askLeader asks the leader for its last applied entry, like `ClusterView.newestEntry`
    */
   constructor(
     id: ServerId,
@@ -189,7 +195,7 @@ export class SqlService implements Service {
 
 let compiled: WebAssembly.Module | undefined;
 
-/** Compiled when the first engine is made: most worlds have none. */
+/** Compiles SQLite's WebAssembly module on first use, since most simulations do not need it. */
 function sqlite(): WebAssembly.Module {
   const path = createRequire(import.meta.url).resolve('@sqlite.org/sqlite-wasm/sqlite3.wasm');
   compiled ??= new WebAssembly.Module(readFileSync(path));

@@ -6,7 +6,7 @@ import type { Clients } from './service.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 import { electionTimeoutMs } from './world-settings.ts';
 
-/** A moment in the life of a server that a script can wait for. */
+/** A server event that a script can wait for. */
 export type Cue = 'has started' | 'stores a vote' | 'installs a snapshot' | 'removes a segment';
 
 /** The parts of the world that a script may use. */
@@ -20,15 +20,18 @@ export interface StageDependencies {
   readonly log: (line: () => string) => void;
 }
 
-/** How long a script waits for something before it gives up the round. */
+/** How long a script waits for something before it abandons the round. */
 const PATIENCE_MS = 5 * electionTimeoutMs;
 
-/** Ends a round in which the cluster did not do what the script expected. This is no failure. */
+/**
+ * Aborts a round in which the cluster did not do what the script expected. This is not a test
+ * failure.
+ */
 class MissedCue extends Error {}
 
 /**
- * Runs the script of a scenario round after round, until the faults end. Scripts wait for events
- * rather than for fixed times, so that they still work when the timing of Raft changes.
+ * Runs a scenario's script repeatedly until the faults end. Scripts wait for events rather than for
+ * fixed times, so that they keep working when Raft's timing changes.
  */
 export class Stage {
   readonly hosts: readonly Host[];
@@ -48,7 +51,10 @@ export class Stage {
     this.clients = deps.clients;
   }
 
-  /** Repeats the script. The promise never resolves: when the faults end, so do all waits. */
+  /**
+   * Runs the script again and again. The returned promise never resolves: once the fault injection
+   * ends, the script's current wait simply never completes.
+   */
   async repeat(play: (stage: Stage) => Promise<void>): Promise<never> {
     const { hosts } = this.#deps;
     for (;;) {
@@ -65,7 +71,10 @@ export class Stage {
     }
   }
 
-  /** Returns the leader and two of the other servers. In a cluster of one, all three are the same. */
+  /**
+   * Returns the leader and two other servers. In a single-server cluster, all three are the same
+   * server.
+   */
   cast(): [leader: Host, first: Host, second: Host] {
     const { hosts } = this.#deps;
     const [leader, rival] = hosts.filter(serves);
@@ -83,7 +92,7 @@ export class Stage {
     });
   }
 
-  /** Waits until the condition holds, or gives up the round. */
+  /** Waits until the condition holds, or abandons the round on timeout. */
   async until(holds: () => boolean, pollMs = 2): Promise<void> {
     const endMs = this.#deps.clock.now() + PATIENCE_MS;
     while (!holds()) {
@@ -98,14 +107,17 @@ export class Stage {
     return hosts.find(leads) as Host;
   }
 
-  /** Waits for the next time that the host gives this cue. */
+  /** Waits for the host's next occurrence of `cue`. */
   async untilCue(host: Host, cue: Cue): Promise<void> {
     const awaited = { host, cue, hasCome: false };
     this.#awaited = awaited;
     await this.until(() => awaited.hasCome, 0.3);
   }
 
-  /** The world reports each cue here. */
+  /**
+   * Called by the simulation whenever something happens on a host that a script could be waiting
+   * for with `untilCue`.
+   */
   notify(host: Host, cue: Cue): void {
     if (this.#awaited?.host === host && this.#awaited.cue === cue) this.#awaited.hasCome = true;
   }
@@ -119,12 +131,15 @@ export class Stage {
     }
   }
 
-  /** Sends the host `count` writes at once. Each takes about `bytes` in the log, where the state machine allows it. */
+  /**
+   * Sends `count` writes to the host at once. Each takes about `bytes` in the log, if the state
+   * machine supports padding.
+   */
   write(host: Host, count = 1, bytes = 0): void {
     for (let i = 0; i < count; i++) this.clients.writeTo(host.id, bytes);
   }
 
-  /** Does something every few milliseconds, for the given time. */
+  /** Calls `action` every few milliseconds for the given duration. */
   async keep(forMs: number, action: () => void): Promise<void> {
     const endMs = this.#deps.clock.now() + forMs;
     while (this.#deps.clock.now() < endMs) {
@@ -133,14 +148,14 @@ export class Stage {
     }
   }
 
-  /** Ends the process of a host and starts it again at once. */
+  /** Crashes a host and restarts it immediately. */
   restart(host: Host, how: 'power cut' | 'kill'): void {
     host.crash(how);
     host.start();
   }
 }
 
-/** Whether the path names a closed segment of the log. */
+/** Returns whether the path names a closed log segment. */
 export function isClosedSegment(path: string): boolean {
   return /\/\d+-\d+$/.test(path);
 }

@@ -1,18 +1,18 @@
 import { mix } from './chain.ts';
 
-/** Records the events of a run: a hash of all events and, on demand, the newest ones as text. */
+/** Records the events of a run as a hash, and optionally keeps the most recent ones as text. */
 export class Trace {
   readonly #keep: number;
   #lines: string[] = [];
   #hash = 0;
   #count = 0;
 
-  /** @param keep how many lines to keep. 0 makes runs much faster */
+  /** @param keep the number of lines to keep; 0 makes runs much faster */
   constructor(keep: number) {
     this.#keep = keep;
   }
 
-  /** Differs when two runs have different events or times. */
+  /** A hash that distinguishes runs whose events or timing differ. */
   get hash(): number {
     return this.#hash;
   }

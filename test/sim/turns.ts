@@ -1,9 +1,12 @@
-/** How many immediates are scheduled at once: one round of the event loop runs them all, which saves time. */
+/**
+ * The number of immediates to schedule at once. One event loop iteration runs them all, which saves
+ * time.
+ */
 const TURNS_PER_ROUND = 32;
 
 /**
- * Calls `turn` until it returns false. Each call has its own turn of the event loop, so that all promises that can settle
- * have settled before the next call. Rejects with the error that `turn` throws.
+ * Calls `turn` until it returns false. Each call runs in its own event loop turn, so every promise
+ * that can settle does so before the next call. Rejects if `turn` throws.
  */
 export function takeTurns(turn: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {

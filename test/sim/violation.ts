@@ -1,4 +1,4 @@
-/** A rule that must always hold is broken. */
+/** Thrown when an invariant is violated. */
 export class Violation extends Error {
   override readonly name = 'Violation';
 }

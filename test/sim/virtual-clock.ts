@@ -7,11 +7,14 @@ interface Due {
   run: (() => void) | undefined;
 }
 
-/** Simulated time. It jumps from one event to the next, and runs all events of a simulated cluster in a fixed order. */
+/**
+ * A simulated clock that jumps from one event to the next, and runs all of a cluster's events in a
+ * deterministic order.
+ */
 export class VirtualClock implements Clock {
   #nowMs = 0;
   #order = 0;
-  /** A binary heap with the earliest event first. Events of the same time keep the order in which they were added. */
+  /** A min-heap ordered by time. Simultaneous events run in insertion order. */
   readonly #heap: Due[] = [];
 
   now(): Instant {
@@ -32,7 +35,9 @@ export class VirtualClock implements Clock {
     this.after(0, run);
   }
 
-  /** Jumps to the next event and runs it. @returns false when there is no event before `untilMs` */
+  /**
+   * Advances to the next event and runs it. Returns false if there is no event before `untilMs`.
+   */
   runNext(untilMs: number): boolean {
     for (;;) {
       const next = this.#heap[0];

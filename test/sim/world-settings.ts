@@ -5,62 +5,90 @@ import type { NetworkOptions } from './network.ts';
 import type { ClientOptions } from './register-clients.ts';
 import type { PortOptions } from './simulated-port.ts';
 
-/** The election timeout. All other times of the simulation follow from it. */
+/** The election timeout, from which all other durations in the simulation are derived. */
 export const electionTimeoutMs = 100;
 
 /** The settings of one simulated host, which runs one server. */
 export interface HostSettings {
   readonly id: ServerId;
   readonly address: string;
-  /** The members that the server bootstraps its cluster with; undefined: an operator adds the server later. */
+  /**
+   * The configuration with which the server bootstraps its cluster, or undefined if an operator
+   * adds the server later.
+   */
   readonly members: Configuration | undefined;
-  /** The speed of the host's clock; 1 is exact. */
+  /** The speed of the host's clock, where 1 means no drift. */
   readonly rate: number;
-  /** What the host's clock shows when the run begins. */
+  /** The reading of the host's clock when the run begins. */
   readonly zeroMs: number;
   readonly maxDiskLatencyMs: number;
   readonly maxRestoreMs: number;
   readonly raft: RaftOptions;
-  /** How messages travel between the main thread and the Raft thread; undefined: both run on one thread. */
+  /**
+   * How messages travel between the main thread and the Raft thread, or undefined if there is only
+   * one thread.
+   */
   readonly port: PortOptions | undefined;
 }
 
-/** Draws only a few different numbers. Servers then often draw the same election timeout, and their votes split. */
+/**
+ * Returns a random source with only a few distinct values, so that servers often pick the same
+ * election timeout and split the vote.
+ */
 export function coarse(random: Random): Random {
   const steps = 3;
   return { int: (min, max) => min + Math.round(((max - min) * random.int(0, steps)) / steps) };
 }
 
-/** The settings of a simulated cluster, which its seed decides before the run begins. */
+/** The settings of a simulated cluster, derived from the seed before the run begins. */
 export interface WorldSettings {
-  /** `registers`: a small and fast state machine. `sql`: the real gateway and databases. `once`: the same with the client library. `concurrent`: with concurrent transactions. */
+  /**
+   * The workload:
+   * - `registers` runs a small, fast state machine.
+   * - `sql` runs the real gateway and databases.
+   * - `once` is `sql` with the client library.
+   * - `concurrent` is `sql` with concurrent transactions.
+   */
   readonly kind: 'registers' | 'sql' | 'once' | 'concurrent';
-  /** How long the run has faults. */
+  /** How long faults are injected. */
   readonly faultyMs: number;
   readonly hosts: readonly HostSettings[];
   readonly segmentBytes: number;
-  /** Servers often draw the same election timeout. */
+  /** Whether servers often pick the same election timeout. */
   readonly ties: boolean;
   readonly network: NetworkOptions;
   readonly clients: ClientOptions;
 }
 
-/** The largest error of a clock. Two clocks then differ by at most as much as the margin of the lease allows. */
+/**
+ * The maximum drift of a host's clock, in thousandths (5%). Two clocks then differ by at most 10%
+ * of the 100 ms election timeout, which is within the 10 ms lease margin.
+ */
 const maxDriftThousandths = 50;
 
-/** The choices for the longest command. A few commands of the larger sizes fill a segment of the log. */
+/**
+ * The values from which a seed picks the maximum padding of a command, in 8-byte words. With the
+ * larger values, a few commands fill a log segment.
+ */
 const commandWords = [3, 3, 120, 500];
 
-/** The choices for `faultyMs`. */
+/** The values from which a seed picks `faultyMs`, the duration of fault injection. */
 const faultyTimesMs = [1000, 2000, 2000, 4000];
 
 /** The choices for the number of servers. */
 const clusterSizes = [1, 2, 3, 3, 3, 4, 5, 5, 5];
 
-/** In so many seeds one has a witness, if it has three founders or more. */
+/**
+ * One out of every this many seeds has a witness, provided that the cluster starts with at least
+ * three servers.
+ */
 const witnessEvery = 3;
 
-/** Makes one of the first three founders a witness in some seeds. That draws no number, so the other seeds do not depend on it. */
+/**
+ * In some seeds, makes one of the first three servers a witness. The choice is derived from the
+ * seed number instead of the random source, so that it does not shift the simulation's other random
+ * choices.
+ */
 export function withWitness(settings: WorldSettings, seed: number): WorldSettings {
   const founders = settings.hosts.filter(({ members }) => members !== undefined);
   if (seed % witnessEvery !== 0 || founders.length < 3) return settings;
@@ -71,12 +99,13 @@ export function withWitness(settings: WorldSettings, seed: number): WorldSetting
   return { ...settings, hosts };
 }
 
-/** The quick timing of the simulation. */
+/** The simulation's values for Raft's fast election timing. */
 const quickTiming: QuickTiming = { electionTimeoutMs: 40, promiseMs: 25, heartbeatMs: 10 };
 
 /**
- * Gives the servers quick timing in two of five seeds. In one of the two, the first server keeps the
- * usual timing, like one that is not upgraded yet. This draws no number, so the other seeds do not depend on it.
+ * Enables fast election timing in two out of five seeds. In one of the two, the first server keeps
+ * the normal timing, as if it had not been upgraded yet. The choice is derived from the seed number
+ * instead of the random source, so that it does not shift the simulation's other random choices.
  */
 export function withQuickTiming(settings: WorldSettings, seed: number): WorldSettings {
   if (seed % 5 < 3) return settings;
@@ -89,7 +118,7 @@ export function withQuickTiming(settings: WorldSettings, seed: number): WorldSet
   return { ...settings, hosts };
 }
 
-/** Draws the settings of a cluster. */
+/** Generates random settings for a cluster. */
 export function drawSettings(random: Random, kind: WorldSettings['kind']): WorldSettings {
   const sql = kind !== 'registers';
   return {
@@ -144,18 +173,18 @@ function drawHosts(random: Random, count: number, sql: boolean): HostSettings[] 
   }));
 }
 
-/** @param maxEntries the largest number of entries between two snapshots */
+/** @param maxEntries the maximum number of entries between two snapshots */
 function drawRaftOptions(random: Random, id: ServerId, maxEntries: number): RaftOptions {
   return raftOptions({
     id,
     electionTimeoutMs,
     heartbeatMs: random.int(10, 45),
-    // Each world has leaders with and without batches.
+    // Vary this by server, so that each simulation has leaders with and without batching.
     batchIntervalMs: Number(id % 3n) * 5,
     leaseMarginMs: 10,
     snapshotThreshold: random.int(3, maxEntries),
     snapshotTrailing: happens(random, 20) ? 0 : random.int(0, maxEntries / 3),
-    // Every entry leaves the memory as soon as it may.
+    // Evict every entry from memory as early as possible.
     logMemoryBytes: 0,
     snapshotTimeoutMs: 200,
     maxMessageBytes: random.int(8, 200),

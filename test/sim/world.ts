@@ -40,39 +40,52 @@ import {
   withWitness,
 } from './world-settings.ts';
 
-/** In so many seeds one has clients that read from any server. */
+/**
+ * One out of every this many seeds has extra clients that read from followers as well as from the
+ * leader.
+ */
 const followerReadsEvery = 2;
 /** How long the cluster may take to recover after the last fault. */
 const recoveryMs = 40 * electionTimeoutMs;
-/** How many writes must succeed in that time. */
+/**
+ * The number of writes that must succeed within `recoveryMs` of the last fault for the cluster to
+ * count as recovered.
+ */
 const writesAfterHealing = 3;
-/** How many temporary files a server may have: two snapshots, their descriptions and a segment. */
+/**
+ * The maximum number of temporary files per server: two snapshots, their metadata files and a
+ * segment.
+ */
 const temporaryLimit = 5;
-/** The databases of the servers are compared after every fourth entry: comparing takes time. */
+/** Comparing the servers' databases is slow, so it happens only after every fourth entry. */
 const imageEvery = 4;
 
-/** Either a kind of world, which gets random faults, or a scenario with a script. */
+/** What to simulate: either a kind of workload under random faults, or a scripted scenario. */
 export type Plan = WorldSettings['kind'] | Scenario;
 
-/** Counts of what happened in a run. */
+/** The statistics of a run. */
 export interface Summary {
   readonly events: number;
   readonly committed: number;
   readonly acknowledged: number;
   readonly reads: number;
   readonly leaders: number;
-  /** Membership changes, then transfers of leadership, that succeeded. */
+  /**
+   * The number of successful membership changes. `transfers` counts successful leadership
+   * transfers.
+   */
   readonly changes: number;
   readonly transfers: number;
-  /** Snapshots that were restored: at a start, or from a peer. */
+  /** The number of snapshots restored, either at startup or from a peer. */
   readonly restored: number;
-  /** Differs when two runs differ. */
+  /** A hash of the trace, for telling whether two runs differ. */
   readonly hash: number;
 }
 
 /**
- * A whole simulated cluster: servers on hosts with a simulated clock, disk and network, their clients and operators, and
- * a nemesis that makes things go wrong. The seed decides everything that happens.
+ * A complete simulated cluster: servers on hosts with a simulated clock, disk and network, their
+ * clients and operators, and a nemesis that injects faults. The seed determines everything that
+ * happens.
  */
 export class World implements Surroundings {
   readonly checkers = new Checkers();
@@ -80,7 +93,10 @@ export class World implements Surroundings {
   readonly #clock = new VirtualClock();
   readonly #random: Random;
   readonly #settings: WorldSettings;
-  /** For the clients that read from any server. Undefined: there are none. Other parts draw the same numbers with and without them. */
+  /**
+   * The random source for clients that read from any server, or undefined if there are none. It is
+   * separate so that these clients do not affect other components' random numbers.
+   */
   readonly #followerReads: Random | undefined;
   readonly #network: Network;
   readonly #hosts: readonly Host[];
@@ -95,7 +111,7 @@ export class World implements Surroundings {
   #restoreGlobals = (): void => {};
   #failure: { readonly error: unknown } | undefined;
 
-  /** @param keep how many lines of the trace to keep */
+  /** @param keep the number of trace lines to keep */
   constructor(seed: number, plan: Plan, keep: number) {
     this.#random = seededRandom(seed);
     this.trace = new Trace(keep);
@@ -135,7 +151,10 @@ export class World implements Surroundings {
     });
   }
 
-  /** Runs the cluster with faults, then without, until all servers agree. Rejects when a rule is broken. */
+  /**
+   * Runs the cluster with faults, and then without until all servers agree. Rejects if an invariant
+   * is violated.
+   */
   async run(): Promise<Summary> {
     const { faultyMs } = this.#settings;
     for (const host of this.#hosts) host.start();
@@ -176,7 +195,9 @@ export class World implements Surroundings {
     this.#stage.repeat(this.#scenario.play).catch((error: unknown) => this.fail(error));
   }
 
-  /** Takes a minority away for good, and checks that the rest serves clients in time. */
+  /**
+   * Permanently removes a minority, and checks that the remaining servers serve clients in time.
+   */
   async #checkLiveness(): Promise<void> {
     const clients = this.#clients;
     if (!(clients instanceof RegisterClients)) return;
@@ -193,7 +214,7 @@ export class World implements Surroundings {
     await this.#outage.run();
   }
 
-  /** Ends all processes, and so frees their memory. */
+  /** Stops all processes to free their memory. */
   end(): void {
     for (const host of this.#hosts) host.crash('power cut');
     this.#restoreGlobals();
@@ -231,7 +252,8 @@ export class World implements Surroundings {
     host.disk.fault = undefined;
     const { run } = host;
     const how = this.#random.int(0, 1) === 0 ? 'kill' : 'power cut';
-    // In a new turn: the code of the process that called this must not continue after the crash.
+    // Crash in a new turn, because the calling process's code must not keep running after the
+    // crash.
     this.#clock.nextTurn(() => {
       if (host.run === run) this.#nemesis.crash(host, how);
     });
@@ -300,7 +322,10 @@ export class World implements Surroundings {
     if (service !== undefined) this.#checkState(id, service);
   }
 
-  /** @param askEvery `done` is called after so many events */
+  /**
+   * Runs events until `done` returns true or the clock reaches `endMs`.
+   * @param askEvery the number of events between calls to `done`
+   */
   async #runUntil(endMs: number, done: () => boolean, askEvery = 64): Promise<void> {
     let events = 0;
     await takeTurns(() => {
@@ -312,7 +337,10 @@ export class World implements Surroundings {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  /** A leader with a lease answers reads. So it must have applied every entry whose client knows that it is committed. */
+  /**
+   * Checks that a leader with a lease has applied every acknowledged entry, since it serves reads
+   * locally.
+   */
   #checkLeases(): void {
     for (const { id, life, mainClock } of this.#hosts) {
       if (life === undefined || mainClock.paused || !life.consensus.leaseHeld()) continue;
@@ -326,8 +354,8 @@ export class World implements Surroundings {
   }
 
   /**
-   * Servers that have applied the same entries have the same state. Compares the hash of the applied entries if the state
-   * machine keeps one, else the contents of the databases.
+   * Checks that servers that have applied the same entries have the same state. Compares the hash
+   * of the applied entries if the state machine keeps one, and otherwise the database contents.
    */
   #checkState(id: ServerId, service: Service): void {
     const { chain, index, restoring } = service;
@@ -340,7 +368,10 @@ export class World implements Surroundings {
       throw new Violation(`after entry ${index} the state of ${id} differs from the others`);
   }
 
-  /** Says what the cluster has not recovered from yet; undefined when it has a leader and all members agree. */
+  /**
+   * Describes why the cluster has not recovered yet. Returns undefined if it has a leader and all
+   * members agree.
+   */
   #notRecovered(): string | undefined {
     const leader = this.#hosts.find(({ life }) => life?.service.leadingTerm !== undefined);
     const service = leader?.life?.service;
@@ -360,7 +391,7 @@ export class World implements Surroundings {
     return this.#operators.unanswered;
   }
 
-  /** Says which server keeps temporary files that it should have removed. */
+  /** Describes a server that is leaking temporary files, if there is one. */
   #leftFiles(): string | undefined {
     for (const { id, disk } of this.#hosts) {
       const temporary = disk.paths.filter((path) => path.includes('tmp-'));
@@ -451,13 +482,16 @@ export class World implements Surroundings {
     return this.#hosts.find((host) => host.id === id);
   }
 
-  /** A new random source for one part of the cluster. What one part draws does not change what the others draw. */
+  /**
+   * Returns an independent random source for one component, so that components do not affect each
+   * other's random numbers.
+   */
   #fork(): Random {
     return seededRandom(this.#random.int(0, 0x7fffffff));
   }
 }
 
-/** Whether the nemesis has caused this error of a disk. */
+/** Returns whether this is a disk error that the nemesis injected. */
 function isDeviceFault(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return code === 'EIO' || code === 'DQL_NO_SPACE';

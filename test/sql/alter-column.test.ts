@@ -10,9 +10,10 @@ import { request } from '../support/wire.ts';
 const skip = spawnSync('sqlite3', ['-version']).status === 0 ? false : 'needs sqlite3';
 
 /**
- * Each case changes the column `c` of the table `t`, whose definition stands at the `@`. It must
- * leave what native SQLite stores when the table has had the new definition from the start, or
- * fail with `refusal` and change nothing.
+ * Each case alters column `c` of table `t`. The `@` in the schema stands for the column's
+ * definition. The result must match what native SQLite stores if the table has the new definition
+ * from the start. If the case has a `refusal`, the statement must instead fail with that error and
+ * change nothing.
  */
 const cases = {
   'a key of a WITHOUT ROWID table': {
@@ -198,7 +199,9 @@ for (const moving of ['none', 'all']) {
       t.match(await client.exec('ALTER TABLE t ALTER c TO c CHECK (0)'), /CHECK/);
       t.equal(await client.query('SELECT typeof(c) FROM t'), 'text');
       await client.exec('ROLLBACK');
-      // This gives the schema the version that it had inside the transaction.
+      // Change the schema from another connection, so that its version number equals the one it had
+      // inside the rolled-back transaction. The client must not reuse that transaction's cached
+      // schema.
       await (await client.harness.open()).exec('CREATE TABLE other (x)');
       await client.exec("INSERT INTO t VALUES ('2')");
       await client.exec('SAVEPOINT a; ALTER TABLE t ALTER c TO c TEXT; ROLLBACK TO a');

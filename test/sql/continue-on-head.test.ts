@@ -24,7 +24,8 @@ t.test('SQLite does not take the cache of a moved transaction for another versio
   concurrent.beginConcurrent();
   run(concurrent, 'BEGIN');
   run(concurrent, 'UPDATE mine SET n = 1');
-  // This version gets the change counter that SQLite writes for the concurrent transaction, too.
+  // Commit another write first. It gets the same change counter as the concurrent transaction, so
+  // SQLite cannot tell the two versions apart by their counters.
   run(other, 'UPDATE theirs SET n = 1');
   database.commitOldest();
   concurrent.continueOnHead();

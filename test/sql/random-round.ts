@@ -13,13 +13,16 @@ import {
 interface Model {
   /** The rows of the table `t`. */
   readonly rows: Map<number, string>;
-  /** The only value in the table `x`; undefined when the table does not exist. */
+  /** The only value in the table `x`, or undefined if the table does not exist. */
   extra: number | undefined;
 }
 
 interface Session {
   readonly connection: TestConnection;
-  /** The open explicit transaction: the content that it must see, and whether it has the write lock. */
+  /**
+   * The open explicit transaction, if any: the content that it must see, and whether it holds the
+   * write lock.
+   */
   transaction: { model: Model; writes: boolean } | undefined;
 }
 
@@ -31,7 +34,7 @@ interface Server {
 const sessionsPerServer = 8;
 const keys = 400;
 
-/** Counts the events of a round: the test checks that each kind has happened. */
+/** Counts the events of a round, so that the test can check that each kind occurred. */
 export interface Tally {
   committed: number;
   dropped: number;
@@ -42,9 +45,10 @@ export interface Tally {
 }
 
 /**
- * Runs random statements and transactions on two servers: a leader with eight sessions, and a follower that applies the
- * committed transactions. There are also large transactions, VACUUM, schema changes, late commits, and losses of leadership,
- * after which the other server may lead. Every read is compared with a model.
+ * Runs random statements and transactions on two servers: a leader with eight sessions, and a
+ * follower that applies the committed transactions. There are also large transactions, VACUUM,
+ * schema changes, late commits, and losses of leadership, after which the other server may lead.
+ * Every read is compared with a model.
  */
 export class RandomRound {
   readonly tally: Tally = { committed: 0, dropped: 0, losses: 0, swaps: 0, busy: 0, stale: 0 };
@@ -52,7 +56,10 @@ export class RandomRound {
   #leader: Server;
   #follower: Server;
   #committed: Model = { rows: new Map(), extra: undefined };
-  /** The model after each speculative transaction, oldest first. */
+  /**
+   * The expected content after each speculative transaction (one that SQLite has finished but Raft
+   * has not yet committed), oldest first.
+   */
   #speculative: Model[] = [];
 
   constructor(make: EngineMaker, seed: number) {
@@ -133,7 +140,8 @@ export class RandomRound {
     const immediate = this.#random.int(0, 1) === 1;
     connection.run(immediate ? 'BEGIN IMMEDIATE' : 'BEGIN');
     session.transaction = { model: copyOf(this.#head), writes: immediate };
-    // A deferred transaction pins its version at the first read.
+    // Read right away, because a plain BEGIN takes its snapshot only at the first read, and that
+    // snapshot must match the model that was just copied.
     this.#check(connection, session.transaction.model);
   }
 
@@ -211,7 +219,10 @@ export class RandomRound {
     this.#follower.bench.store.leading = false;
   }
 
-  /** Whether the last statement has committed a speculative transaction that the model does not have yet. */
+  /**
+   * Returns whether the last statement produced a new speculative transaction (finished by SQLite
+   * but not yet committed by Raft), which the model has yet to record.
+   */
   #captured(): boolean {
     const extra = this.#leader.bench.database.speculativeCount - this.#speculative.length;
     assert(extra === 0 || extra === 1, 'one transaction at a time');
@@ -236,7 +247,8 @@ export class RandomRound {
     try {
       session.connection.run('ROLLBACK');
     } catch (error) {
-      // After a loss of leadership the transaction may be rolled back already, or the rollback may fail.
+      // After a loss of leadership, the transaction may already be rolled back, or the rollback may
+      // fail.
       if (!(error instanceof DqliteError)) throw error;
     }
   }
@@ -245,7 +257,8 @@ export class RandomRound {
     if (!(error instanceof DqliteError) || (error.wire & 0xff) !== 5) throw error;
     if (error.wire === 517) this.tally.stale++;
     else this.tally.busy++;
-    // The error comes from BEGIN IMMEDIATE, or from the first write of a transaction that has read an old version.
+    // A busy error comes either from BEGIN IMMEDIATE or from the first write of a transaction that
+    // has read an old version. In both cases nothing was written, so abandon the transaction.
     this.#rollBack(session);
   }
 
@@ -287,7 +300,8 @@ export class RandomRound {
     for (const [a, b] of found) assert(rows.get(Number(a)) === b, `row ${a} is another one`);
     const tables = connection.run("SELECT name FROM sqlite_schema WHERE name = 'x'");
     assert((tables.length === 1) === (extra !== undefined), 'the schema is the right one');
-    // Only when the model has the table: statements are compiled with the schema of the head, which may differ.
+    // Query the table only if the model has it, since statements are compiled against the newest
+    // version's schema, which may differ.
     if (extra !== undefined) {
       assert(connection.value('SELECT n FROM x') === BigInt(extra), 'the table is the right one');
     }

@@ -16,7 +16,10 @@ const guard = 0xaa;
 
 const result = { row: 100, done: 101 } as const;
 
-/** The module beside a statement of rows that are always the same, in memory of two pages. */
+/**
+ * Instantiates the module in two pages of memory, with a fake statement whose rows are all the
+ * same.
+ */
 function packer(steps: readonly number[], columnCount = 1) {
   const memory = new WebAssembly.Memory({ initial: 2, maximum: 2 });
   const bytes = Buffer.from(memory.buffer);
@@ -48,7 +51,10 @@ function packer(steps: readonly number[], columnCount = 1) {
       const from = areaAt + rowArea.rowsAt;
       return bytes.subarray(from, from + bytes.readInt32LE(areaAt + rowArea.lengthAt));
     },
-    /** Nothing was written outside of the area. */
+    /**
+     * Whether the guard bytes after the row packer's output area are intact, which shows that it
+     * did not overrun that area.
+     */
     get guarded() {
       return bytes.subarray(areaAt + rowAreaBytes).every((byte) => byte === guard);
     },

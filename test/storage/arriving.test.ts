@@ -12,13 +12,15 @@ import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, Server } from './quick-server.ts';
 import { metaAt } from './store-support.ts';
 
-/** A leader, and a server that was away while the last commands came. */
+/**
+ * A leader, and a server (`away`) that missed the leader's latest log entries and needs a snapshot.
+ */
 interface Absence {
   readonly leader: Snapshot;
-  /** What the leader's snapshot holds. */
+  /** The content of the leader's snapshot. */
   readonly content: Buffer;
   readonly away: Server;
-  /** The size of the pages that are not in the newest checkpoint or snapshot of that server. */
+  /** The size of the pages that are missing from that server's latest checkpoint or snapshot. */
   readonly lackedBytes: number;
 }
 
@@ -62,7 +64,7 @@ async function pagesOf(data: SnapshotData): Promise<Map<string, Buffer>> {
   return found;
 }
 
-/** Returns the size of the pages that were sent. */
+/** Transfers the snapshot, and returns the size of the pages that were sent. */
 async function arrive(
   t: Test,
   { content, leader }: Absence,
@@ -140,7 +142,7 @@ async function fresh(): Promise<Server> {
   return server;
 }
 
-/** Cuts the connection when pages of this size have left. */
+/** Cuts the connection once `bytes` bytes of pages have been sent. */
 function cutAfter(bytes: number): Disturbance & { seenBytes(): number } {
   let seen = 0;
   return {
@@ -159,7 +161,7 @@ t.test(
     const found = await absence(5);
     const old = await pagesOf(await found.away.store.openSnapshot(metaAt(25, 1)));
     let lies = 0;
-    // As if two different pages had the same hash.
+    // Simulate a hash collision between two different pages.
     const onMessage = (message: SnapshotMessage): SnapshotMessage => {
       if (message.kind !== 'pageHashes' || lies > 0) return message;
       const hashes = Buffer.from(message.hashes);

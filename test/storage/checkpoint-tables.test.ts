@@ -18,7 +18,10 @@ import { metaAt } from './store-support.ts';
 const disk = new NodeDisk();
 const tableCount = 300;
 
-/** Writes a file whose tables are out of order, with short and long gaps between them. Returns the tables. */
+/**
+ * Writes a file whose page tables are out of order, with short and long gaps between them. Returns
+ * the tables.
+ */
 async function writeScattered(path: string): Promise<readonly Table[]> {
   await CheckpointFile.create(disk, path, `${path}-new`);
   const file = await CheckpointFile.open(disk, path);

@@ -11,7 +11,10 @@ const directory = '/data';
 const path = `${directory}/checkpoint`;
 const pageBytes = 4096;
 
-/** The databases after one checkpoint: for each page a number that its content follows from. 0: never written. */
+/**
+ * The contents of the databases after one checkpoint. Each page is represented by a number that
+ * determines its content, or by 0 if it was never written.
+ */
 type Model = ReadonlyMap<string, readonly number[]>;
 
 function contentOf(mark: number): Buffer | undefined {
@@ -22,10 +25,13 @@ function contentOf(mark: number): Buffer | undefined {
   return page;
 }
 
-/** Random changes, and the databases after them. */
+/** Generates random changes, and the databases that result from them. */
 class Changes {
   readonly #random: Random;
-  /** Some databases need a second table. The others make shorter files, which are compared faster. */
+  /**
+   * Whether databases in this run may grow beyond 512 pages, and so need a second page table in the
+   * checkpoint. Other runs produce shorter files, which are faster to compare.
+   */
   readonly #isLong: boolean;
   #mark = 0;
 
@@ -63,7 +69,10 @@ class Changes {
     changed.set(at, mark);
   }
 
-  /** Now and then around the end of a table. */
+  /**
+   * Picks a database's new page count. Occasionally it is close to 512, the number of pages that
+   * one page table holds.
+   */
   #length(before: number): number {
     const dice = this.#random.int(0, 9);
     if (dice === 0 && this.#isLong) return this.#random.int(505, 520);
@@ -72,7 +81,7 @@ class Changes {
   }
 }
 
-/** Everything that a file holds, as a model. */
+/** Reads a file's entire content into a model. */
 async function read(file: CheckpointFile): Promise<Model> {
   const reader = file.read();
   const model = new Map<string, readonly number[]>();
@@ -101,7 +110,10 @@ async function created(): Promise<MemoryDisk> {
   return disk;
 }
 
-/** Writes checkpoints until the disk crashes, and then compares what different crashes could have left. */
+/**
+ * Writes checkpoints until the disk crashes, and then checks several states that the crash could
+ * have left.
+ */
 async function crashAt(
   seed: number,
   operation: number,
@@ -110,7 +122,7 @@ async function crashAt(
   const random = seededRandom(seed);
   const disk = await created();
   const changes = new Changes(random);
-  /** By the index of the checkpoint. */
+  /** The expected content of the databases after each checkpoint, indexed by checkpoint number. */
   const models: Model[] = [new Map()];
   let acknowledged = 0;
   let stops = 2;
@@ -122,7 +134,9 @@ async function crashAt(
       if (from < acknowledged || text(await read(file)) !== text(models[from] ?? new Map())) {
         return `after a stop at checkpoint ${acknowledged}`;
       }
-      // A checkpoint that was only read may still be lost, until the next write.
+      // Continue from the checkpoint that was just read, but do not raise `acknowledged` to it.
+      // That checkpoint may never have been synced, so a power cut can still lose it until the next
+      // write.
       models.length = from + 1;
       for (let step = 0; step < 5; step++) {
         const { after, changes: list } = changes.next(models.at(-1) ?? new Map());
@@ -139,7 +153,7 @@ async function crashAt(
       if (wrong !== undefined) return `seed ${seed}, operation ${operation}: ${wrong}`;
     }
     if (stops-- === 0) return undefined;
-    // The process was killed, the machine goes on: what was written but not synced can be read, and may still be lost.
+    // Kill only the process. Unsynced writes remain readable, but may still be lost.
     disk.restart(random);
     disk.crashAt = disk.operations + random.int(1, 60);
   }
@@ -175,14 +189,14 @@ async function firstFailure(
   return undefined;
 }
 
-/** To run more seeds by hand: npx tap --test-arg=50 test/storage/checkpoint.test.ts */
+/** To run more seeds: npx tap --test-arg=50 test/storage/checkpoint.test.ts */
 const seeds = Number(process.argv[2] ?? 8);
 
 t.test('a power cut at any operation leaves the last checkpoint or the one after it', async (t) => {
   t.equal(await firstFailure(seeds, (disk) => disk), undefined);
 });
 
-/** A disk that leaves out some syncs of each opened file. */
+/** Wraps a disk so that it skips some of the syncs of each file that it opens. */
 function withoutSync(isLeftOut: (sync: number) => boolean): (disk: Disk) => Disk {
   return (disk) => {
     const openForWriting = async (path: string): Promise<WritableFile> => {

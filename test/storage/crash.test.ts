@@ -25,7 +25,7 @@ import {
 } from './store-support.ts';
 
 const directory = '/data';
-/** Short segments: a truncation removes several of them. */
+/** Use short segments, so that a truncation removes several of them. */
 const segmentBytes = 8 * 1024;
 const trailingEntries = 8;
 
@@ -33,15 +33,18 @@ const trailingEntries = 8;
 interface State {
   readonly term: number;
   readonly votedFor: bigint | undefined;
-  /** The last entry of the snapshot that replaced the log, or 0. */
+  /**
+   * The index of the last entry covered by the snapshot that replaced the log, or 0 if there is
+   * none.
+   */
   readonly start: number;
-  /** Term and length of each entry after `start`. */
+  /** The term and length of each entry after `start`. */
   readonly log: readonly string[];
 }
 
 const empty: State = { term: 0, votedFor: undefined, start: 0, log: [] };
 
-/** The states that a write goes through. The last one is the state after the write. */
+/** Yields the intermediate states of a write, followed by its final state. */
 function* statesDuring(from: State, write: Persist): Generator<State> {
   let state = from;
   if (write.vote) {
@@ -67,13 +70,16 @@ function line(one: Entry): string {
   return `${one.term}/${one.data.length}`;
 }
 
-/** A random sequence of writes to one store, and all states that its directory goes through. */
+/** A random sequence of writes to one store, and every state that its directory passes through. */
 class Life {
   readonly states: State[] = [empty];
   /** The position in `states` of the state after the last acknowledged write. */
   acknowledged = 0;
   readonly #random: Random;
-  /** Without snapshots: the log grows long, and truncations remove much of it. */
+  /**
+   * If true, no snapshots are taken, so the log grows long and truncations remove large parts of
+   * it.
+   */
   readonly #longLog: boolean;
   #term = 1;
 
@@ -90,7 +96,7 @@ class Life {
     return this.#last.start + this.#last.log.length + 1;
   }
 
-  /** Makes `steps` writes, or fewer when the disk crashes. */
+  /** Performs `steps` writes, or fewer if the disk crashes. */
   async run(disk: MemoryDisk, steps: number): Promise<void> {
     const store = storeOn(disk, directory, { segmentBytes, trailingEntries, spareSegments: 1 });
     const work: Promise<unknown>[] = [];
@@ -131,7 +137,7 @@ class Life {
   }
 
   #truncate(store: ReturnType<typeof storeOn>): Promise<unknown> {
-    // Entries that a snapshot covers are committed: Raft never removes them.
+    // Entries covered by a snapshot are committed, so Raft never truncates them.
     const keep = Math.max(this.#snapshotted, this.#last.start);
     const end = this.#last.start + this.#last.log.length;
     if (end <= keep) return Promise.resolve();
@@ -176,7 +182,10 @@ class Life {
   }
 }
 
-/** Undefined when `found` equals one of the states since the last acknowledged write; otherwise a description. */
+/**
+ * Returns undefined if the loaded state `found` is one that the store passed through at or after
+ * its last acknowledged write. Otherwise describes the mismatch.
+ */
 function mismatch(life: Life, found: Loaded): string | undefined {
   const snapshotIndex = found.snapshot?.index ?? 0;
   const lines = found.entries
@@ -208,7 +217,10 @@ async function crashAt(seed: number, operation: number): Promise<string | undefi
   return failure && `seed ${seed}, operation ${operation}: ${failure}`;
 }
 
-/** A server may tell others what it has read at a restart. So a power cut after the restart must not change that. */
+/**
+ * Checks that a power cut after a restart does not change what was loaded, since the server may
+ * already have reported it to others.
+ */
 async function powerCutAfterRestart(disk: MemoryDisk, random: Random): Promise<string | undefined> {
   disk.restart(random);
   const known = shown(await storeOn(disk, directory, { trailingEntries }).load());
@@ -224,7 +236,10 @@ function shown({ vote, snapshot, entries }: Loaded): string {
   return `${vote.term} ${vote.votedFor} ${snapshot?.index} ${lines.join()}`;
 }
 
-/** Loads the store, sometimes after a second crash during `load`. Then writes an entry, closes and loads again. */
+/**
+ * Loads the store, sometimes after a second crash during `load`. Then writes an entry, closes the
+ * store and reloads it.
+ */
 async function recover(life: Life, found: MemoryDisk, random: Random): Promise<string | undefined> {
   let disk = found;
   if (random.int(0, 1) === 0) {
@@ -258,7 +273,7 @@ async function recover(life: Life, found: MemoryDisk, random: Random): Promise<s
 }
 
 /**
- * Each seed gives about 300 crashes, and each crash is recovered three times. To run more seeds by hand:
+ * Each seed yields about 300 crashes, each of which is recovered three times. To run more seeds:
  * npx tap --test-arg=50 test/storage/crash.test.ts
  */
 const seeds = Number(process.argv[2] ?? 2);
@@ -307,7 +322,7 @@ t.test(
       const removed = segments.removeCovered(index(8), index(8), 0);
       for (let turn = random.int(0, 12); turn > 0; turn--) await new Promise(setImmediate);
       disk.crash();
-      // After the crash this call fails or never ends.
+      // After the crash, this call either fails or never completes.
       removed.catch(() => {});
       left.add((await disk.list(directory)).toSorted().join(' '));
     }

@@ -9,8 +9,8 @@ export const directory = '/data';
 export const segmentBytes = 256 * 1024;
 
 /**
- * Makes the data directory for the damage table in test/storage/README.md: closed segments with the entries 1-16 and 17-32,
- * an open segment with 33-42, and snapshots at 16 and 32.
+ * Creates the data directory for the damage table in test/storage/README.md: closed segments with
+ * entries 1-16 and 17-32, an open segment with 33-42, and snapshots at 16 and 32.
  */
 export async function makeDirectory(trailingEntries = 64): Promise<MemoryDisk> {
   const disk = new MemoryDisk([directory]);
@@ -36,7 +36,9 @@ export const newer = `${directory}/snapshot-1-32`;
 export const older = `${directory}/snapshot-1-16`;
 export const batchBytes = 16 + 16 + 4144;
 
-/** The path of the first file whose path begins with `start`. Names of snapshots end with a time that differs each time. */
+/**
+ * Returns the first path that starts with `start`. Snapshot names end in a timestamp, which varies.
+ */
 export async function pathOf(disk: MemoryDisk, start: string): Promise<string> {
   const names = (await disk.list(directory)).map((name) => `${directory}/${name}`);
   const path = names.sort().find((name) => name.startsWith(start) && !name.endsWith('.meta'));
@@ -44,7 +46,7 @@ export async function pathOf(disk: MemoryDisk, start: string): Promise<string> {
   return path;
 }
 
-/** The path of the open segment with entries. The other open segments are spares. */
+/** Returns the path of the open segment that has entries. The other open segments are spares. */
 export async function openPath(disk: MemoryDisk): Promise<string> {
   for (const name of await disk.list(directory)) {
     const path = `${directory}/${name}`;
@@ -61,15 +63,18 @@ export function flipAt(offset: number) {
   };
 }
 
-/** What a start does with a damaged directory. Either `loaded` or `refused` is defined. */
+/** What startup does with a damaged directory. Exactly one of `loaded` and `refused` is set. */
 export interface Outcome {
-  /** The indexes of the snapshot, of the first and of the last entry. */
+  /**
+   * If the server starts, what it loads: the index of its snapshot, and the indexes of its first
+   * and last log entries.
+   */
   readonly loaded?: readonly [number, number, number];
-  /** The error. */
+  /** If the server refuses to start, the error that it must report. */
   readonly refused?: { readonly path: string; readonly offset?: number; readonly what: RegExp };
-  /** The names of the files that are moved aside, without their times. */
+  /** The names of the files that are moved aside, without their timestamps. */
   readonly aside?: readonly string[];
-  /** The same as `loaded`, for a start with autoRecovery. */
+  /** Like `loaded`, but for a start with `autoRecovery`. */
   readonly automatic?: readonly [number, number, number];
 }
 
@@ -81,7 +86,10 @@ export interface Row {
   readonly outcome: Outcome | ((disk: MemoryDisk) => Promise<Outcome>);
 }
 
-/** The newest snapshot and all entries. */
+/**
+ * The `loaded` value for a start that loses nothing: the snapshot at index 32, and log entries 1 to
+ * 42.
+ */
 export const all: readonly [number, number, number] = [32, 1, 42];
 
 export function onOpen(change: (bytes: Buffer) => Buffer) {
@@ -92,7 +100,7 @@ export function onClosed(path: string, change: (bytes: Buffer) => Buffer) {
   return async (disk: MemoryDisk) => disk.damage(path, change);
 }
 
-/** Changes the last closed segment, and removes the snapshot that covers it. */
+/** Modifies the last closed segment, and removes the snapshot that covers it. */
 export function onUncovered(change: (bytes: Buffer) => Buffer) {
   return async (disk: MemoryDisk) => {
     await removeSnapshot(disk, newer);
@@ -106,7 +114,10 @@ export async function removeSnapshot(disk: MemoryDisk, start: string): Promise<v
   await disk.remove(`${path}.meta`);
 }
 
-/** Writes metadata2 with changed bytes. */
+/**
+ * Returns a function that writes the file `metadata2` (one of the two files that store the term and
+ * vote), with its bytes altered by `change`.
+ */
 export function onMetadata(change: (bytes: Buffer) => Buffer) {
   return async (disk: MemoryDisk) => {
     const file = await disk.create(`${directory}/metadata2`);

@@ -6,7 +6,7 @@ import { LostPageError } from '../../src/vfs/backing/page-source.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Server, text, withCheckpoint } from './quick-server.ts';
 
-/** Copies of a disk with one wrong bit in the checkpoint: in each block once. */
+/** Yields one copy of the disk for each checkpoint block, with one bit flipped in that block. */
 function* damagedCopies(
   disk: MemoryDisk,
   sizeBytes: number,
@@ -44,7 +44,8 @@ t.test(
   async (t) => {
     const { disk, content } = await withCheckpoint();
     const { length } = await readWhole(disk, checkpoint);
-    // A statement finds the page, or the reading in the background.
+    // Test both ways of finding the corrupt page: a statement reads it first (`isEarly`), or the
+    // background load does.
     for (const isEarly of [true, false]) {
       let found = 0;
       for (const copy of damagedCopies(disk, length, seededRandom(2))) {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { deviceNeedsFlush } from '../../src/storage/disk/device-cache.ts';
 
-/** Makes a directory like /sys/dev/block with the device 259:3: a link to a disk, or to a partition of a disk. */
+/** Creates a fake /sys/dev/block in which device 259:3 links to a disk or to a partition. */
 function fakeDevices(
   root: string,
   queue: { write_cache?: string; fua?: string },

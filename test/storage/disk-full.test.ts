@@ -42,7 +42,9 @@ async function turns(): Promise<void> {
   for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Makes the store do everything that needs space. Returns the promises of its writes and snapshots. */
+/**
+ * Runs every store operation that needs space. Returns the promises of its writes and snapshots.
+ */
 function story(store: DiskRaftStore): { writes: Promise<void>[]; snapshots: Promise<unknown>[] } {
   const writes: Promise<void>[] = [];
   const snapshots: Promise<unknown>[] = [];
@@ -66,7 +68,10 @@ function story(store: DiskRaftStore): { writes: Promise<void>[]; snapshots: Prom
   return { writes, snapshots };
 }
 
-/** One character for each write: `.` when it is stored, `w` while it waits, `X` when it has failed. */
+/**
+ * Returns one character per write: `.` if it is stored, `w` if it is waiting, and `X` if it has
+ * failed.
+ */
 async function states(writes: readonly Promise<void>[]): Promise<string> {
   const pending = {};
   const all = writes.map((write) =>
@@ -83,7 +88,7 @@ function shown({ vote, snapshot, entries }: Loaded): string {
   return `${vote.term} ${vote.votedFor} ${snapshot?.index} ${log.join()}`;
 }
 
-/** A logger that keeps its messages in `lines`. */
+/** Creates a logger that records its messages in `lines`. */
 function recordingLogger(): { readonly lines: string[]; readonly logger: Logger } {
   const lines: string[] = [];
   const record = (_fields: unknown, message: string): void => void lines.push(message);
@@ -91,8 +96,8 @@ function recordingLogger(): { readonly lines: string[]; readonly logger: Logger 
 }
 
 /**
- * Makes the disk full at one operation, waits, makes space again, and loads the directory. Returns what went wrong, and
- * whether the store noticed the full disk.
+ * Fills the disk at the given operation, waits, frees the space, and reloads the directory. Returns
+ * any problem found, and whether the store noticed the full disk.
  */
 async function fullAt(operation: number): Promise<{ problem?: string; noticed: boolean }> {
   const disk = new MemoryDisk([directory]);
@@ -109,7 +114,7 @@ async function fullAt(operation: number): Promise<{ problem?: string; noticed: b
   if (/w\./.test(before)) return { problem: `out of order: ${before}`, noticed: true };
   const noticed = store.space.lacking;
   if (before.includes('w') && !noticed) return { problem: 'waits but lacks no space', noticed };
-  // After a power cut at this moment every acknowledged write must be there.
+  // Every acknowledged write must survive a power cut at this point.
   const acknowledged = before.lastIndexOf('.');
   const remains = storeOn(disk.remains(seededRandom(operation)), directory, options);
   const found = await remains.load();
@@ -173,7 +178,7 @@ t.test(
     await turns();
     const changes: boolean[] = [];
     store.space.onChange(() => changes.push(store.space.lacking));
-    // The disk can overwrite zeroed blocks. Only new files need space.
+    // The disk can still overwrite zero-filled blocks. Only new files need space.
     disk.keepsZeroedSpace = true;
     disk.fullAt = 0;
     await store.persist(append(entry(2, 1, 15_000)));
@@ -208,6 +213,6 @@ t.test('a store that waits for space can be closed', async (t) => {
   await store.close();
   disk.fullAt = Number.POSITIVE_INFINITY;
   const found = await storeOn(disk.remains(seededRandom(1)), directory, options).load();
-  // The refused write may or may not be there.
+  // Match only the first entry, because the rejected write may or may not have been stored.
   t.match(shown(found), /^1 1 undefined 1\/1\/100/);
 });

@@ -18,7 +18,7 @@ t.test('a server that has a log makes space for its next entry at once', async (
 
   const store = storeOn(disk, directory, { expectsEntries: true });
   await store.load();
-  // Raft loads again when it cannot read the snapshot.
+  // Load a second time, as Raft does if it cannot read the snapshot.
   t.equal((await store.load()).entries.length, 1);
   await until(
     async () => (await open()).length === 1,

@@ -30,7 +30,7 @@ import { collect, content, entry, pages } from './store-support.ts';
 
 const disk = new NodeDisk();
 
-/** The checksum as its definition says, bit by bit. */
+/** A bit-by-bit reference implementation of the checksum. */
 function slowCrc(bytes: Uint8Array): number {
   let value = 0;
   for (const byte of bytes) {
@@ -315,7 +315,8 @@ t.test('snapshot data', async (t) => {
       const other = join(directory, 'damaged');
       await writeFile(other, damaged);
       const found = await decode(other).catch((error: unknown) => error);
-      // Some changed bits give the same content: a reference that points to equal bytes elsewhere. That is no damage.
+      // Some bit flips leave the content intact, because a back-reference then points to identical
+      // bytes elsewhere. That is not corruption.
       const same = Buffer.isBuffer(found) && found.equals(small);
       if (!same && !(found instanceof StorageError && found.path === other)) unnoticed.push(name);
     }

@@ -18,7 +18,7 @@ async function largeFile(t: Test): Promise<string> {
   return path;
 }
 
-/** Keeps the file open until the end of the test. The returned function gives its size. */
+/** Keeps the file open until the test ends, and returns a function that reports its size. */
 function watch(t: Test, path: string): () => number {
   const descriptor = fs.openSync(path, 'r');
   t.teardown(() => fs.closeSync(descriptor));

@@ -3,7 +3,7 @@ import { logReading } from '../../src/storage/log/log-access.ts';
 import type { LogAccess } from '../../src/vfs/backing/log-file.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 
-/** Reads the log on a disk in memory. */
+/** Returns read access to the log on an in-memory disk. */
 export function logOn(disk: MemoryDisk): Omit<LogAccess, 'failed'> {
   const files: ReadableFile[] = [];
   const read: LogAccess['read'] = (descriptor, target, offset) =>

@@ -20,10 +20,13 @@ const pagesFrom = (first: number, count: number): Page[] =>
     content: Buffer.alloc(pageBytes, first + i),
   }));
 
-/** Page 1 would have to say how large the database is. */
+/** Skip page 1, which would have to contain the database size. */
 const firstPage = 2;
 
-/** A log with a transaction of `count` parts, of which a start keeps nothing in memory. */
+/**
+ * Creates a log with a large transaction of `count` entries, none of which is kept in memory at
+ * startup.
+ */
 async function longLog(count: number): Promise<{ readonly disk: MemoryDisk; readonly log: Log }> {
   const disk = new MemoryDisk([directory]);
   const writing = storeOn(disk, directory);
@@ -77,7 +80,9 @@ t.test('a start keeps small entries between the parts, as far as there is memory
     const log = new Log(undefined, entries, older);
     const smallOnes = Array.from({ length: 10 }, (_, at) => (2 * at + 2) as Index);
     const kept = smallOnes.filter((index) => log.take(index)?.data.equals(small));
-    // The last one has no part behind it.
+    // Expect one more small entry in memory than `logMemoryBytes` allows. The extra one is the
+    // log's last entry (index 20), which is always kept because no part of the large transaction
+    // follows it.
     t.equal(kept.length, Math.min(10, logMemoryBytes / small.length + 1));
     t.same(
       smallOnes.filter((index) => log.take(index) !== undefined),

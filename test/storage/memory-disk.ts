@@ -3,7 +3,7 @@ import type { Random } from '../../src/base/random.ts';
 import type { Disk, LogFile, ReadableFile, WritableFile } from '../../src/storage/disk/disk.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 
-/** The device writes a sector completely or not at all. */
+/** Sector writes are atomic. */
 const sectorBytes = 512;
 
 interface PendingWrite {
@@ -16,7 +16,7 @@ class File {
   durable: Buffer = Buffer.alloc(0);
   /** The content that a reader sees. */
   seen: Buffer = Buffer.alloc(0);
-  /** The changes that are not durable yet, in order. */
+  /** The changes that are not yet durable, in order. */
   readonly pending: (PendingWrite | { readonly truncateTo: number })[] = [];
 }
 
@@ -25,37 +25,40 @@ type DirectoryChange = { readonly name: string; readonly file: File | undefined 
 class Directory {
   readonly durable = new Map<string, File>();
   readonly seen = new Map<string, File>();
-  /** The changes that are not durable yet. After a crash each group of changes is there completely or not at all. */
+  /** The changes that are not yet durable. A crash keeps or loses each group atomically. */
   readonly pending: (readonly DirectoryChange[])[] = [];
 }
 
-/** The error of every operation after a crash. */
+/** Thrown by every operation after a crash. */
 class Crashed extends Error {}
 
 /**
- * A disk in memory that distinguishes durable content from content that a crash may lose. It can crash at any operation.
- * `remains` then returns a disk with what a crash could have left: any part of the changes that were not synced may be
- * missing, and any sectors of the durable write that was under way.
+ * An in-memory disk that distinguishes durable content from content that a crash may lose. It can
+ * crash at any operation. `remains` then returns a disk in a state that the crash could have left:
+ * any unsynced change may be missing, as may any sector of the durable write that was in flight.
  */
 export class MemoryDisk implements Disk {
   readonly #directories = new Map<string, Directory>();
   /** The durable write that the crash interrupted. */
   #torn: { readonly file: File; readonly write: PendingWrite } | undefined;
   #crashed = false;
-  /** By descriptor. */
+  /** The open files, indexed by descriptor. */
   readonly #opened: File[] = [];
   operations = 0;
   /** The number of the operation at which the disk crashes. */
   crashAt = Number.POSITIVE_INFINITY;
-  /** The error of the operation `crashAt` and of all later ones, instead of `Crashed`. */
+  /** If set, operation `crashAt` and all later ones throw this error instead of `Crashed`. */
   failWith: Error | undefined;
-  /** From this operation on the disk is full: a write stores half of its bytes and then fails. */
+  /**
+   * The number of the operation at which the disk becomes full. From then on, a write stores half
+   * of its bytes and fails.
+   */
   fullAt = Number.POSITIVE_INFINITY;
   /** Whether a full disk can still overwrite existing bytes of a file, as most file systems can. */
   keepsZeroedSpace = false;
   /** The lengths of all durable writes. */
   readonly durableWrites: number[] = [];
-  /** Called before each durable write. The write happens when the promise resolves. */
+  /** Called before each durable write, which proceeds once the promise resolves. */
   beforeDurableWrite: () => Promise<void> = async () => {};
 
   constructor(directories: readonly string[]) {
@@ -66,7 +69,7 @@ export class MemoryDisk implements Disk {
     return this.#crashed;
   }
 
-  /** A disk with what a power cut at this moment could leave. */
+  /** Returns a disk in a state that a power cut at this moment could leave. */
   remains(random: Random): MemoryDisk {
     const disk = new MemoryDisk([...this.#directories.keys()]);
     const copies = new Map<File, File>();
@@ -90,7 +93,10 @@ export class MemoryDisk implements Disk {
     return disk;
   }
 
-  /** Continues after a crash of the process only: everything that was written can be read, but is not more durable. */
+  /**
+   * Resumes after a crash of the process alone. Everything written is still readable, but no more
+   * durable than before.
+   */
   restart(random: Random): void {
     this.#crashed = false;
     this.crashAt = Number.POSITIVE_INFINITY;
@@ -102,7 +108,7 @@ export class MemoryDisk implements Disk {
     file.pending.push(write);
   }
 
-  /** Changes the content of a file, durably. */
+  /** Durably modifies a file's content. */
   damage(path: string, change: (bytes: Buffer) => Buffer): void {
     const file = this.#find(path);
     file.durable = change(Buffer.from(file.seen));
@@ -203,7 +209,7 @@ export class MemoryDisk implements Disk {
     directory.pending.length = 0;
   }
 
-  /** Counts an operation and crashes at `crashAt`. Calls `interrupted` when it crashes. */
+  /** Counts an operation. At `crashAt`, calls `interrupted` and crashes. */
   #operation(interrupted = () => {}): void {
     if (this.#crashed) throw this.failWith ?? new Crashed();
     this.operations += 1;
@@ -283,7 +289,7 @@ function failure(code: string, path: string): Error {
   return Object.assign(new Error(`${code}: ${path}`), { code, path });
 }
 
-/** The bytes after a write. Changes `bytes` itself when it is long enough. */
+/** Applies a write and returns the result, modifying `bytes` in place if it is long enough. */
 function written(bytes: Buffer, { offset, bytes: source }: PendingWrite): Buffer {
   let result = bytes;
   if (offset + source.length > bytes.length) {
@@ -300,7 +306,7 @@ function truncated(bytes: Buffer, sizeBytes: number): Buffer {
   return result;
 }
 
-/** The bytes after an interrupted write: with some of its sectors, none, or all. */
+/** Applies a torn write, which stores none, some or all of its sectors. */
 function torn(bytes: Buffer, write: PendingWrite, random: Random): Buffer {
   const mood = random.int(0, 3);
   let result: Buffer = Buffer.from(bytes);

@@ -22,7 +22,10 @@ import { append, entry, metaAt, persist, storeOn, vote } from './store-support.t
 export const directory = '/data';
 export const checkpoint = `${directory}/checkpoint`;
 
-/** For each database a mark for each page. 0: the page was never written. */
+/**
+ * The contents of each database, as one identifying number (a *mark*) per page. The mark is 0 if
+ * the page was never written.
+ */
 export type Model = ReadonlyMap<string, readonly number[]>;
 
 function machineFor(
@@ -38,26 +41,36 @@ function machineFor(
   });
 }
 
-/** A server without Raft and without clients: a store on a disk, and the machine with the databases. */
+/**
+ * A server without Raft or clients: just a store on a disk, and the state machine with the
+ * databases.
+ */
 export class Server {
   readonly machine: SqlStateMachine;
   readonly pages: PageStore;
   readonly disk: MemoryDisk;
   readonly store: DiskRaftStore;
   index = 0;
-  /** The databases came from a checkpoint. */
+  /** Whether the databases were loaded from a checkpoint. */
   quick = false;
-  /** Pages that were still in the checkpoint when the start was over. */
+  /** The number of pages that were still only in the checkpoint when startup finished. */
   absentAtStart = 0;
-  /** Parts of transactions whose pages the start has left in the log. */
+  /**
+   * The number of log entries that are part of a large transaction and whose pages startup left in
+   * the log file instead of loading them into memory.
+   */
   partsLeft = 0;
-  /** A page in the checkpoint is damaged: the server has to start again. */
+  /**
+   * Resolves if a checkpoint page turns out to be corrupt, in which case the server must restart.
+   */
   readonly ended: Promise<unknown>;
 
   /**
-   * @param readTurns how many turns a read takes in the background. Undefined: a start reads all pages.
-   * @param mostPages how many pages may be in memory
-   * @param logMemoryBytes see `DiskRaftStoreOptions`
+   * @param readTurns the number of event loop turns that a background read of pages takes, or
+   * undefined to read all pages at startup
+   * @param mostPages the maximum number of pages in memory
+   * @param logMemoryBytes the log size above which startup leaves the payloads of older entries on
+   * disk
    */
   constructor(
     disk: MemoryDisk,
@@ -97,13 +110,13 @@ export class Server {
     this.machine = machineFor(stopped, parts);
   }
 
-  /** Pages that are not in memory. */
+  /** The number of pages that are not in memory. */
   get absentPages(): number {
     const { livePages, residentPages } = this.pages.memory;
     return livePages - residentPages;
   }
 
-  /** The process ends. */
+  /** Simulates process exit. */
   async stop(): Promise<void> {
     this.pages.memory.closeCheckpoint();
     await this.store.close();
@@ -117,7 +130,8 @@ export class Server {
       try {
         await this.machine.restore({ meta, data }, this.store.holdCheckpoint(data));
       } catch (error) {
-        // As the driver of Raft does.
+        // If restoring from the checkpoint failed, and not because the disk crashed, start again as
+        // Raft's driver does.
         if (!this.quick || this.disk.crashed) throw error;
         return this.start();
       } finally {
@@ -128,11 +142,12 @@ export class Server {
     this.absentAtStart = this.absentPages;
     if (found.term === 0) await this.store.persist(vote(1, 1n));
     await this.#applyLog(new Log(meta, entries, older));
-    // Raft has found a leader.
+    // Signal that the replay of the log at startup is over, as a real server does once Raft has
+    // found a leader.
     this.pages.repeatedLog.end();
   }
 
-  /** As Raft does when everything is committed. */
+  /** Applies the whole log, as Raft does once it is all committed. */
   async #applyLog(log: Log): Promise<void> {
     while (this.index < log.lastIndex) {
       const index = (this.index + 1) as Index;
@@ -157,7 +172,7 @@ export class Server {
     data.release();
   }
 
-  /** Takes the databases after these commands from a leader. */
+  /** Installs a leader's snapshot of the databases that result from these commands. */
   async install(commands: readonly Buffer[]): Promise<void> {
     const leader = machineFor(t.fail);
     const entries = commands.map((command, i) => entry(i + 1, 1, command));
@@ -176,7 +191,7 @@ export class Server {
     this.index = entries.at(-1)?.index ?? this.index;
   }
 
-  /** The same when no page is in the checkpoint any more. */
+  /** Returns the content as a string once all pages have been loaded from the checkpoint. */
   async contentLater(): Promise<string> {
     let hasEnded = false;
     void this.ended.then(() => {
@@ -186,7 +201,7 @@ export class Server {
     return text(this.content());
   }
 
-  /** What the databases hold now, or what these versions hold. */
+  /** Returns the content of the given versions, which default to the committed ones. */
   content(versions = this.#committed()): Model {
     const model = new Map<string, readonly number[]>();
     for (const { database, version } of versions) {
@@ -209,20 +224,22 @@ export function text(model: Model): string {
   return JSON.stringify([...model].toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Random transactions, and the databases after each entry of the log. */
+/** Generates random transactions, and tracks the databases after each log entry. */
 export class Life {
   readonly models: Model[] = [new Map()];
   readonly commands: Buffer[] = [];
   readonly #random: Random;
   readonly #hasParts: boolean;
   #mark = 0;
-  /** The parts of a transaction that are still to come. */
+  /** The remaining log entries of the current transaction. */
   #parts: Buffer[] = [];
   #changed: { readonly name: string; readonly marks: readonly number[] } | undefined;
-  /** The indexes of the entries after which a transaction was not complete. */
+  /** The indexes of the entries after which a transaction was still incomplete. */
   readonly #within = new Set<number>();
 
-  /** @param hasParts some transactions are large, and come in parts */
+  /**
+   * @param hasParts whether some transactions are large enough to be split into several log entries
+   */
   constructor(random: Random, hasParts = false) {
     this.#random = random;
     this.#hasParts = hasParts;
@@ -236,7 +253,7 @@ export class Life {
     return command;
   }
 
-  /** Whether a transaction was not complete after this entry. */
+  /** Returns whether a transaction was still incomplete after this entry. */
   isWithin(index = this.commands.length): boolean {
     return this.#within.has(index);
   }
@@ -250,7 +267,7 @@ export class Life {
     return command;
   }
 
-  /** Divides a transaction into parts. */
+  /** Splits a transaction into several log entries. */
   #begin(name: string, marks: readonly number[], pages: readonly Page[]): Buffer {
     const size = this.#random.int(1, 9);
     const count = Math.ceil(pages.length / size);
@@ -274,7 +291,8 @@ export class Life {
       this.models.push(model);
       return encodeFrames(name, [{ number: 1, content: deletedDatabasePage() }]);
     }
-    // A tree with two levels has more than 255 pages.
+    // The database sizes to choose from, in pages. 300 is included because the page map grows a
+    // second level only above 255 pages.
     const lengths = [1, 5, 12, 30, 300];
     const isSame = old !== undefined && this.#random.int(0, 2) > 0;
     const pageCount = isSame ? old.length : (lengths[this.#random.int(0, 4)] ?? 1);
@@ -302,13 +320,13 @@ export function page(number: number, pageCount: number, mark: number): Buffer {
   return content;
 }
 
-/** The inverse of `page`. -1: the page has other bytes. */
+/** The inverse of `page`. Returns -1 if the content is not a valid test page. */
 function markOf(number: number, content: Buffer): number {
   const mark = content.readUInt32LE(pageBytes - 4);
   return page(number, content.readUInt32BE(28), mark).equals(content) ? mark : -1;
 }
 
-/** A disk with a checkpoint, and the databases on it. */
+/** Returns a disk with a checkpoint, and the content of its databases. */
 export async function withCheckpoint(): Promise<{ disk: MemoryDisk; content: string }> {
   const disk = new MemoryDisk([directory]);
   const server = new Server(disk);

@@ -10,13 +10,22 @@ interface Run {
   readonly failure: string | undefined;
   readonly crashed: boolean;
   readonly quickStarts: number;
-  /** Pages that a start left in a checkpoint. */
+  /**
+   * The number of pages that were still only in the checkpoint file, and not yet in memory, when
+   * startup finished.
+   */
   readonly absent: number;
-  /** See `Server.partsLeft`. */
+  /**
+   * The number of log entries that are part of a large transaction and whose pages startup left in
+   * the log file instead of loading them into memory.
+   */
   readonly left: number;
 }
 
-/** Runs servers on one disk, one after another, until the disk crashes. Then looks at what different crashes could leave. */
+/**
+ * Runs successive servers on one disk until it crashes, and then checks several states that the
+ * crash could have left.
+ */
 async function crashAt(seed: number, operation: number): Promise<Run> {
   const random = seededRandom(seed);
   const life = new Life(random, true);
@@ -28,7 +37,8 @@ async function crashAt(seed: number, operation: number): Promise<Run> {
   const servers: Server[] = [];
   const start = async (on: MemoryDisk): Promise<Server> => {
     const readTurns = [undefined, 0, 3, 50, 1000][random.int(0, 4)];
-    // The memory takes 256 pages at least.
+    // Pick a limit on the number of pages in memory. The store raises a limit of 1 to its minimum
+    // of 256 pages.
     const mostPages = [1, 512, Number.POSITIVE_INFINITY][random.int(0, 2)];
     const logMemoryBytes = [0, 50_000, Number.POSITIVE_INFINITY][random.int(0, 2)];
     const server = new Server(on, readTurns, 0, mostPages, logMemoryBytes);
@@ -53,17 +63,18 @@ async function crashAt(seed: number, operation: number): Promise<Run> {
   try {
     for (let run = 0; run < 3 && failure === undefined; run++) {
       const server = await start(disk);
-      // Pages that no statement has read stay in the checkpoint while the server writes.
+      // In half of the runs, skip reading the databases, so that their pages are still only in the
+      // checkpoint file while the server writes.
       const isRead = random.int(0, 1) === 0;
       if (isRead) failure = compare(server);
       for (let step = 0; step < 12; step++) {
         await server.write(life.next());
         acknowledged = server.index;
         const dice = random.int(0, 11);
-        // Raft takes no snapshot within a transaction.
+        // Raft never takes a snapshot in the middle of a transaction.
         if (dice < 3 && !life.isWithin()) await server.snapshot();
         if (dice !== 11) continue;
-        // The leader goes on without this server, and then sends its databases.
+        // The leader continues without this server, and then sends it a snapshot.
         for (let missed = random.int(1, 9); missed > 0 || life.isWithin(); missed--) life.next();
         await server.install(life.commands);
         acknowledged = server.index;
@@ -77,19 +88,19 @@ async function crashAt(seed: number, operation: number): Promise<Run> {
   for (let again = 0; again < 2 && disk.crashed && failure === undefined; again++) {
     const server = await start(disk.remains(random));
     failure = compare(server);
-    // What is written from here on builds on what was found.
+    // Check that later writes build correctly on the recovered state.
     if (server.index > 0 && !life.isWithin(server.index)) await server.snapshot();
     await server.stop();
     const next = await start(server.disk);
     failure ??= compare(next);
     await next.stop();
   }
-  // A server whose disk has crashed waits for the end of its start, and would wait for ever.
+  // A server whose disk has crashed would otherwise wait forever for its startup to finish.
   for (const server of servers) server.pages.memory.closeCheckpoint();
   return { failure, crashed: disk.crashed, quickStarts, absent, left };
 }
 
-/** To run more seeds by hand: npx tap --test-arg=50 test/storage/quick-start.test.ts */
+/** To run more seeds: npx tap --test-arg=50 test/storage/quick-start.test.ts */
 const seeds = Number(process.argv[2] ?? 2);
 const step = 17;
 
@@ -100,7 +111,7 @@ t.test('after a crash at any operation the databases are those of the log', asyn
   let absent = 0;
   let left = 0;
   for (let seed = 1; seed <= seeds; seed++) {
-    // Each seed crashes at other operations.
+    // Each seed crashes at different operations.
     for (let operation = 1 + (seed % step); ; operation += step) {
       const run = await crashAt(seed, operation);
       quickStarts += run.quickStarts;
@@ -171,7 +182,8 @@ t.test('the checkpoint becomes smaller with the databases', async (t) => {
   await change(400);
   t.ok((await size()) > 400 * pageBytes);
   await change(10);
-  // The snapshot of the larger databases may still read the file.
+  // The file cannot shrink while the previous snapshot, of the 400-page database, is still reading
+  // it, so poll until it has.
   await until(
     async () => (await size()) < 20 * pageBytes,
     () => 'the file becomes short',

@@ -143,7 +143,7 @@ t.test('entries may be larger than a segment, or fill it exactly', async (t) => 
   await store.load();
   await store.persist(vote(1));
   const random = seededRandom(9);
-  // Entries that fill a segment exactly, or leave a few words, or need a little more.
+  // Entry sizes that fill a segment exactly, fall a few words short, or slightly exceed it.
   const around = [-32, -24, -16, -8, 0, 8, 16].map((off) => segmentBytes - 8 - 32 + off);
   const sizes = [...around, 3 * 1024 * 1024, 8, ...around, 1024 * 1024, 5_000_000, 16];
   const entries = sizes.map((size, at) => entry(at + 1, 1, pages(random, size)));

@@ -117,7 +117,8 @@ t.test('an interrupted truncation leaves a log without a gap', async (t) => {
   await store.close();
   t.ok((await names()).includes(closedSegmentName(33 as Index, 36 as Index)));
 
-  // The state after a crash in `truncate`: the shorter copy is in place, and the longer original is not removed yet.
+  // Recreate a crash during `truncate`: the shorter copy is in place, but the original has not been
+  // removed yet.
   const short = await readWhole(
     disk,
     `${directory}/${closedSegmentName(17 as Index, 32 as Index)}`,
@@ -134,7 +135,8 @@ t.test('a log with another term at the end of the snapshot is moved aside', asyn
   const store = storeOn(disk, directory, { segmentBytes, trailingEntries: 64 });
   await store.load();
   await store.persist(vote(5));
-  // The state after a crash in the installation of another leader's snapshot: it is in place, and so is the old log.
+  // Recreate a crash while installing another leader's snapshot: both the snapshot and the old log
+  // are present.
   await store.writeSnapshot({ meta: metaAt(40, 5), data: content(stateAt(40)) });
   await store.close();
   const loaded = await storeOn(disk, directory).load();

@@ -23,7 +23,7 @@ async function unpack(t: Test, archive: string): Promise<string[]> {
   return (await readdir(directory)).sort().map((name) => join(directory, name));
 }
 
-/** The entries of all sample directories, as another decoder printed them: lines by directory. */
+/** Returns the entries of each sample directory, as printed by an independent decoder. */
 function listing(): Map<string, string[]> {
   const text = gunzipSync(readFileSync(join(fixtures, 'decoded.txt.gz'))).toString();
   const sections = text.split('directory ').slice(1);
@@ -35,7 +35,7 @@ function listing(): Map<string, string[]> {
   );
 }
 
-/** Prints the entries of a directory in the same format. */
+/** Formats a directory's entries in the same way as `listing`. */
 async function linesOf(directory: string): Promise<string[]> {
   const lines: string[] = [];
   for (const name of (await readdir(directory)).sort()) {
@@ -56,7 +56,10 @@ async function linesOf(directory: string): Promise<string[]> {
   return lines;
 }
 
-/** For each directory: the index and term of the last entry, the index of the snapshot, and the stored term. */
+/**
+ * For each directory: the index and term of the last entry, the snapshot index, and the stored
+ * term.
+ */
 const expected: Record<string, readonly [number, number, number, number]> = {
   'goapp_dirs/n1': [8, 1, 0, 2],
   'goapp_dirs/n2': [10, 2, 0, 3],

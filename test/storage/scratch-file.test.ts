@@ -4,14 +4,14 @@ import { NodeScratchFile } from '../../src/storage/disk/scratch-file.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 
-/** The open files of this process in a directory, also those without a name. */
+/** Returns this process's open files in a directory, including unlinked ones. */
 function openFilesIn(directory: string): string[] {
   return readdirSync('/proc/self/fd').flatMap((descriptor) => {
     try {
       const path = readlinkSync(`/proc/self/fd/${descriptor}`);
       return path.startsWith(directory) ? [path] : [];
     } catch {
-      // The list was read with a descriptor that is closed now.
+      // The descriptor that was used to list the directory has since been closed.
       return [];
     }
   });
@@ -20,7 +20,8 @@ function openFilesIn(directory: string): string[] {
 t.test('the space of a large scratch file comes back after it is closed', async (t) => {
   const directory = await temporaryDirectory(t);
   const file = new NodeScratchFile(directory);
-  // The file is longer than one step, but has hardly any data.
+  // Create a sparse 200 MiB file. Large files are freed by truncating them in steps, and this one
+  // needs more than one step.
   t.ok(file.write(Buffer.from('the end'), 200 * 1024 ** 2));
   t.equal(openFilesIn(directory).length, 1);
   file.close();

@@ -11,7 +11,9 @@ import { directory, Life, Server, text } from './quick-server.ts';
 
 t.setTimeout(120_000);
 
-/** The disk of a server with two snapshots, a checkpoint, and closed segments. */
+/**
+ * Returns the disk of a stopped server that has two snapshots, a checkpoint and closed segments.
+ */
 async function stopped(): Promise<{ disk: MemoryDisk; content: string }> {
   const server = new Server(new MemoryDisk([directory]));
   await server.start();
@@ -31,7 +33,7 @@ async function scrub({ disk }: Server): Promise<Damage[]> {
   return damages;
 }
 
-/** How a running server repairs damaged files. Another server has all pages. */
+/** Repairs a damaged file as a running server does, assuming that a peer has all pages. */
 async function repair(server: Server, damage: Damage): Promise<void> {
   const page = damage.kind === 'page' ? pageOf(server, damage.page) : undefined;
   if ((await server.store.repair(damage, page)) === 'replacing') await server.snapshot();
@@ -43,7 +45,7 @@ function pageOf(server: Server, wanted: { database: string; number: number }): B
   return content === undefined ? Buffer.alloc(pageBytes) : Buffer.from(content);
 }
 
-/** The content of a snapshot, uncompressed. */
+/** Returns a snapshot's uncompressed content. */
 async function contentOf(disk: MemoryDisk, path: string): Promise<Buffer> {
   const reader = await SnapshotReader.open(disk, path);
   const chunks: Buffer[] = [];
@@ -52,7 +54,7 @@ async function contentOf(disk: MemoryDisk, path: string): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-/** Changes one bit. */
+/** Flips one bit. */
 function flip(disk: MemoryDisk, path: string, at: number, random: Random): void {
   disk.damage(path, (bytes) => {
     bytes[at] = (bytes[at] ?? 0) ^ (1 << random.int(0, 7));
@@ -60,7 +62,10 @@ function flip(disk: MemoryDisk, path: string, at: number, random: Random): void 
   });
 }
 
-/** In each kind of file one bit is changed in every part of this length. */
+/**
+ * For each kind of file, the spacing of the corruptions to test: the test flips one bit in every
+ * range of this many bytes.
+ */
 const partBytes = { checkpoint: 1024, snapshot: 40, snapshotMeta: 16, closed: 8192 };
 
 for (const [kind, stepBytes] of Object.entries(partBytes)) {
@@ -80,10 +85,11 @@ for (const [kind, stepBytes] of Object.entries(partBytes)) {
         flip(server.disk, path, bit, random);
         if ((await scrub(server)).length > 0) found++;
         else if (kind !== 'snapshot') missed++;
-        // Some bits of compressed data can be wrong, and the content is right.
+        // Some bit flips in compressed data leave the content intact.
         else if (!(await contentOf(server.disk, path)).equals(await contentOf(disk, path)))
           missed++;
-        // After the second snapshot nobody needs a damaged segment any more.
+        // Scrub and repair several times. A damaged segment goes away only after the second
+        // snapshot, when it is no longer needed.
         for (let round = 0; round < 3; round++) {
           for (const damage of await scrub(server)) await repair(server, damage);
         }
@@ -97,7 +103,8 @@ for (const [kind, stepBytes] of Object.entries(partBytes)) {
       }
     }
     t.ok(found > 0, `${found} wrong bits were found`);
-    // Nobody needs the free blocks of a checkpoint, and its older root record.
+    // Damage may go undetected only in a checkpoint, whose free blocks and older root record are
+    // never read.
     t.equal(missed > 0, kind === 'checkpoint', `${missed} wrong bits were not found`);
   });
 }

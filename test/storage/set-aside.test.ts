@@ -17,7 +17,10 @@ const moved = [
   'snapshot-2-9-1.meta',
 ];
 const copied = ['cluster.yaml', 'info.yaml', 'metadata1'];
-/** The files as release 0.2.0 writes them. */
+/**
+ * The exact contents that release 0.2.0 writes to two files: `record` is aside.json, which records
+ * that a server has set its data aside, and `note` is the file named `committed`.
+ */
 const stored = {
   record: '{"server":"7","cluster":"c1","at":"2026-12-26T15:54:16.479Z","why":"a test","term":3}\n',
   note: '0000000000000042 0000000000000002\n',
@@ -42,7 +45,7 @@ t.test('a start goes on with files that a crash has left half moved, and loses n
     t.equal(await readFile(join(folder, name), 'utf8'), name);
   t.strictSame(await asideFolders(directory), [{ ...JSON.parse(stored.record), path: folder }]);
 
-  // A server that is started on the folder leaves the files where they are.
+  // Starting a server directly on the directory of set-aside data must leave its files in place.
   await finishAside(folder);
   t.strictSame((await readdir(folder)).sort(), [...moved, ...copied, 'why.json'].sort());
 });

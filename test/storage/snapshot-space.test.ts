@@ -3,7 +3,11 @@ import { leavingSpace } from '../../src/storage/snapshot/snapshot-space.ts';
 
 const MIB = 1024 ** 2;
 
-/** Reads a snapshot until its end or an error. `freeBytes` tells the free space after `taken` bytes. */
+/**
+ * Streams a snapshot of `chunkCount` 1 MiB chunks through the check for free disk space, until it
+ * ends or the check fails. `freeBytes` simulates the free space that is left once `taken` bytes
+ * have been streamed.
+ */
 async function takenFrom(chunkCount: number, freeBytes?: (taken: number) => number) {
   let taken = 0;
   async function* chunks() {

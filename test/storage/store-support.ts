@@ -9,7 +9,10 @@ import { DiskRaftStore } from '../../src/storage/raft-store.ts';
 import { longestRestMs } from '../../src/storage/snapshot/snapshot-pace.ts';
 import type { DiskRaftStoreOptions } from '../../src/storage/store-options.ts';
 
-/** A clock that advances by 1 ms at each reading. Short rests end in the next turn, other timers never run. */
+/**
+ * Returns a clock that advances by 1 ms each time it is read. Short timers fire on the next turn,
+ * and others never do.
+ */
 export function steppingClock(): Clock {
   let now = 1000;
   return {
@@ -91,7 +94,7 @@ export function metaAt(index: number, term: number): SnapshotMeta {
   };
 }
 
-/** A snapshot's content from memory, in chunks. */
+/** Serves a snapshot's content from memory, in chunks. */
 export function content(bytes: Buffer, chunkBytes = 10_000): SnapshotData {
   return {
     sizeBytes: bytes.length,
@@ -109,7 +112,7 @@ export async function collect(chunks: AsyncIterable<Uint8Array>): Promise<Buffer
   return Buffer.concat(parts);
 }
 
-/** Bytes that compress a little, as pages do. */
+/** Returns bytes that are slightly compressible, like real pages. */
 export function pages(random: Random, sizeBytes: number): Buffer {
   const bytes = Buffer.alloc(sizeBytes);
   for (let at = 0; at + 4 <= sizeBytes; at += at % 96 < 40 ? 4 : 56) {

@@ -1,7 +1,7 @@
 import type { GivenRights } from './identities.ts';
 import { frame, parameters, request, text, uint64 } from './wire.ts';
 
-/** The rights of each role. `accessFile` says the same. */
+/** The permissions of each role. Keep this in sync with `accessFile`. */
 export const roles = {
   server: { changesCluster: true, speaksRaft: true },
   admin: { changesCluster: true, databases: { shop: 'write', payroll: 'write', new: 'write' } },
@@ -12,7 +12,7 @@ export const roles = {
 
 export type Role = keyof typeof roles;
 
-/** An access file for the names of the roles. */
+/** An access file that grants each role's permissions to a user of the same name. */
 export const accessFile = `
 server: server
 admin: admin
@@ -26,21 +26,23 @@ export const readers: readonly Role[] = ['admin', 'shop', 'grafana'];
 const writers: readonly Role[] = ['admin', 'shop'];
 const operators: readonly Role[] = ['server', 'admin'];
 
-/** A request, and who may send it. */
+/** A request, and the roles that may send it. */
 export interface Row {
   readonly send: Buffer;
   readonly allowed: readonly Role[];
-  /** The first request after the handshake. Without it the client has opened "shop" before. */
+  /**
+   * Whether this is the first request after the handshake. Otherwise the client opens "shop" first.
+   */
   readonly first?: boolean;
 }
 
 const both = (id: number, address: string) => Buffer.concat([uint64(id), text(address)]);
 
-/** A request with SQL that only dqlited has. */
+/** Builds a dqlited extension request that carries SQL. */
 const sqlFrame = (type: number, sql: string, ...rest: Buffer[]) =>
   frame(type, Buffer.concat([uint64(0), text(sql), ...rest]), 128);
 
-/** Every kind of request, and several where SQLite decides. */
+/** One row for every request type, and several where the outcome depends on the SQL. */
 export const rows: Readonly<Record<string, Row>> = {
   leader: { send: request.leader(), allowed: accepted },
   client: { send: request.client(1), allowed: accepted },
@@ -128,8 +130,9 @@ export const rows: Readonly<Record<string, Row>> = {
   connect: { send: frame(11, both(2, 'b:2')), allowed: ['server'], first: true },
 };
 
-/** Whether an answer, shown as `failure CODE TEXT`, says that the client may not do this. */
+/** Returns whether a response, formatted as `failure CODE TEXT`, denies access. */
 export function isRefusal(answer: string): boolean {
-  // A server has no rights to databases, so it never has one open.
+  // "no database opened" also counts as a denial: the `server` role has no database permissions, so
+  // it can never open one.
   return / may (not|only) | has no entry |failure 12 no database opened/.test(answer);
 }

@@ -9,7 +9,7 @@ export interface RunOptions {
   readonly onStart?: (child: ChildProcess) => void;
 }
 
-/** Runs the built program, as a user does. The code is null when a signal has ended it. */
+/** Runs the built program as a user would. The exit code is null if a signal terminated it. */
 export async function builtDqlited(args: readonly string[], options: RunOptions = {}) {
   const child = spawn(program, args, { cwd: options.cwd });
   options.onStart?.(child);

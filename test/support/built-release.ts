@@ -10,15 +10,19 @@ const { lock } = (await import(join(root, 'scripts/lock.mjs'))) as {
   lock: (path: string) => { release: () => void };
 };
 
-/** Git ignores this folder, which also has the other programs that tests build. */
+/**
+ * The cache for built releases: a git-ignored directory that also holds the other programs that
+ * tests build.
+ */
 const cache = join(root, 'test/interop/bin');
 
 /**
- * Builds an earlier release from the history, without its addon, unless an earlier test has built it.
- * Returns the path of its program `dqlited`.
+ * Builds an earlier release from the git history, without its addon, and returns the path of its
+ * `dqlited` executable. The build is cached across tests.
  */
 export function builtRelease(commit: string): string {
-  // A release may borrow the packages of this checkout, so it is built again when they change.
+  // Include a hash of this checkout's npm packages in the cache directory's name. A release may
+  // share those packages, so it must be rebuilt when they change.
   const packages = createHash('sha256')
     .update([...packagesIn(root)].join())
     .digest('hex');
@@ -40,7 +44,7 @@ function build(commit: string, checkout: string): void {
   run('git', '-C', root, 'archive', '--output', archive, commit);
   run('tar', '-xf', archive, '-C', checkout);
   for (const unused of [archive, join(checkout, 'test')]) rmSync(unused, { recursive: true });
-  // Without this file a release does not call cargo, which takes a minute.
+  // Remove this file so that the release does not run cargo, which takes a minute.
   rmSync(join(checkout, 'native-aio/build.mjs'));
   const program = join(checkout, 'bin/dqlited');
   const present = packagesIn(root);
@@ -48,14 +52,14 @@ function build(commit: string, checkout: string): void {
     symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'));
     run(process.execPath, join(checkout, 'scripts/build.mjs'));
   } else {
-    // The release installs its own packages.
+    // The release needs different packages, so run it once to make it install its own.
     run(program, '--version');
   }
-  // Without sources the release counts as installed, and no start looks for something to build.
+  // Without its sources, the release behaves as if installed, and skips the build check at startup.
   renameSync(join(checkout, 'src'), join(checkout, 'compiled-src'));
 }
 
-/** The packages from the registry, with their versions. */
+/** Returns the registry packages in a checkout's lock file, with their versions. */
 function packagesIn(checkout: string): Set<string> {
   const { packages } = JSON.parse(readFileSync(join(checkout, 'package-lock.json'), 'utf8'));
   const all = Object.entries<{ version?: string }>(packages);

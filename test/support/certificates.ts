@@ -8,15 +8,15 @@ import {
   signCertificate,
 } from '../../src/security/certificates/authority.ts';
 
-/** The files of one program, and their contents. */
+/** The paths and contents of one program's TLS files. */
 export interface TestCertificate {
   readonly files: { readonly cert: string; readonly key: string; readonly ca: string };
   readonly texts: { readonly cert: string; readonly key: string; readonly ca: string };
-  /** The flags of `dqlited start`, and of commands. */
+  /** The TLS flags for `dqlited start` and for client commands. */
   readonly flags: readonly string[];
 }
 
-/** A CA for tests, which writes the certificates that it signs into a folder. */
+/** A test CA that writes the certificates that it issues to a directory. */
 export class TestAuthority {
   readonly authority: Credentials;
   readonly #folder: string;
@@ -31,9 +31,9 @@ export class TestAuthority {
   }
 
   /**
-   * Makes a certificate for a server on this machine, or for a client.
-   * @param trusted the CAs that its owner trusts
-   * @param days how long it is valid, counted from yesterday
+   * Issues a certificate for a local server or for a client.
+   * @param trusted the CAs that the certificate's owner trusts
+   * @param days the number of days for which the certificate is valid, counted from yesterday
    */
   async issue(
     name: string,
@@ -48,7 +48,7 @@ export class TestAuthority {
     return this.write(name, cert, key, trusted);
   }
 
-  /** Writes the files of a program. Replaces those that it had. */
+  /** Writes a program's TLS files, replacing any existing ones. */
   write(
     name: string,
     cert: string,

@@ -1,4 +1,7 @@
-/** A server that loads this first collects its garbage twice a second: what it holds only weakly is gone before any time limit comes. */
+/**
+ * Preloading this module forces a garbage collection twice a second, so that weakly held objects
+ * are collected before any timeout expires.
+ */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 

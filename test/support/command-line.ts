@@ -2,7 +2,9 @@ import { PassThrough, Readable } from 'node:stream';
 import { run } from '../../src/cli/main.ts';
 import { bufferedText } from './buffered-text.ts';
 
-/** Runs a `dqlited` command in this process, without a terminal. @returns its exit code and what it printed */
+/**
+ * Runs a `dqlited` command in this process, without a terminal. Returns its exit code and output.
+ */
 export async function dqlited(
   args: readonly string[],
   environment: Readonly<Record<string, string>> = {},

@@ -5,27 +5,26 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { freePort, type ServerCommand, type ServerProcess, startServer } from './server-process.ts';
 
-/** How to start a daemon. */
 export interface DaemonOptions {
-  /** Default: a free port. */
+  /** The port to listen on. Defaults to a free port. */
   readonly port?: number;
-  /** Default: 127.0.0.1 */
+  /** The host to listen on. Defaults to 127.0.0.1. */
   readonly host?: string;
-  /** Default: 1. `generated`: the server chooses its id. */
+  /** The server id. Defaults to 1. With `generated`, the server chooses its own id. */
   readonly id?: number | 'generated';
   readonly directory: string;
-  /** More flags of `dqlited start`. */
+  /** Extra flags for `dqlited start`. */
   readonly flags?: readonly string[];
-  /** A module that the process loads first. */
+  /** A module to preload into the process. */
   readonly preload?: string;
-  /** Default: the `dqlited` program of this checkout. */
+  /** The executable to run. Defaults to this checkout's `dqlited`. */
   readonly command?: string;
 }
 
 /** The path of the `dqlited` program. */
 export const program = join(import.meta.dirname, '../../bin/dqlited');
 
-/** The command line of `dqlited start`. */
+/** Builds the command line for `dqlited start`. */
 export function daemonCommand(options: DaemonOptions & { readonly port: number }): ServerCommand {
   const { id, port, directory, flags, host = '127.0.0.1' } = options;
   const args = [
@@ -39,12 +38,12 @@ export function daemonCommand(options: DaemonOptions & { readonly port: number }
   return { command: process.execPath, args: loading, port, ready: 'ready' };
 }
 
-/** Starts a daemon. Resolves when it is ready. */
+/** Starts a daemon and resolves once it is ready. */
 export async function startDaemon(options: DaemonOptions): Promise<ServerProcess> {
   return startServer(daemonCommand({ ...options, port: options.port ?? (await freePort()) }));
 }
 
-/** Starts a daemon with an empty data directory. The end of the test stops the daemon and removes the directory. */
+/** Starts a daemon with an empty data directory. Both are cleaned up when the test ends. */
 export async function daemonFor(t: Test, flags: readonly string[] = []): Promise<ServerProcess> {
   const directory = await temporaryDirectory(t);
   const daemon = await startDaemon({ directory, flags });
@@ -52,28 +51,31 @@ export async function daemonFor(t: Test, flags: readonly string[] = []): Promise
   return daemon;
 }
 
-/** An empty directory. The end of the test removes it. */
+/** Creates an empty directory that is removed when the test ends. */
 export async function temporaryDirectory(t: Test): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'dqlited-test-'));
-  // A server that is being killed may still make a file in it.
+  // Retry, because a server that is being killed may still create a file in the directory.
   t.teardown(() => rm(directory, { recursive: true, force: true, maxRetries: 5 }));
   return directory;
 }
 
-/** An empty directory for a program without a test runner. The end of the process removes it. */
+/**
+ * Creates an empty directory that is removed when the process exits, for programs that have no test
+ * runner.
+ */
 export function directoryUntilExit(): string {
   const directory = mkdtempSync(join(tmpdir(), 'dqlited-run-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
   return directory;
 }
 
-/** The lines of a daemon's log with the level error or fatal. */
+/** Returns the daemon's log lines at the error or fatal level. */
 export function errorLines(daemon: ServerProcess): string[] {
   return daemon
     .log()
     .split('\n')
     .filter((line) => {
-      // The level is a number, where 50 is error, or a name.
+      // The level is either a name or a number, where 50 means error.
       const level = /"level":(\d+|"\w+")/.exec(line)?.[1] ?? '0';
       return Number(level) >= 50 || /error|fatal/.test(level);
     });

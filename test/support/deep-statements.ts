@@ -1,7 +1,7 @@
-/** An SQL statement that needs more stack than SQLite has. */
+/** An SQL statement that would overflow SQLite's stack. */
 export interface DeepStatement {
   readonly name: string;
-  /** SQL that makes the tables and views of the statement. */
+  /** SQL that creates the tables and views that the statement uses. */
   readonly setUp: string;
   readonly sql: string;
   /** The expected error message. */
@@ -10,7 +10,7 @@ export interface DeepStatement {
 
 const exhausting = /^the statement goes too deep: views, triggers, foreign keys, subqueries/;
 
-/** One statement for each kind of recursion in SQLite that SQLite's own limits do not stop. */
+/** One statement for each kind of recursion that SQLite's own limits do not bound. */
 export const deepStatements: readonly DeepStatement[] = [
   {
     name: 'LIKE with 5600 wildcards',
@@ -62,7 +62,7 @@ export const deepStatements: readonly DeepStatement[] = [
       { length: 3000 },
       (_, i) => `, c${i + 1}(a) AS (SELECT a FROM c${i})`,
     ).join('')} SELECT * FROM c3000`,
-    // sqlite-wasm counts them itself; wa-sqlite is built without that limit.
+    // sqlite-wasm enforces its own limit on views, but wa-sqlite is built without it.
     failure: /^(the statement goes too deep: views|VIEWs and\/or subqueries nested too deep)/,
   },
   {

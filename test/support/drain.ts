@@ -1,4 +1,4 @@
-/** Pushes `bytes` into a framer in pieces of `size`, and returns everything that `next` returned. */
+/** Pushes `bytes` into a framer in chunks of `size`, and returns everything that `next` yields. */
 export function drain<T>(
   framer: { push(chunk: Buffer): void; next(): T | undefined },
   bytes: Buffer,

@@ -1,6 +1,6 @@
 import type { VirtualClock } from '../sim/virtual-clock.ts';
 
-/** Runs the due timers of `clock` until `work` has ended. The time of the clock does not change. */
+/** Runs the clock's due timers until `work` settles, without advancing the time. */
 export async function drive<T>(clock: VirtualClock, work: Promise<T>): Promise<T> {
   let over = false;
   const end = () => {

@@ -4,13 +4,16 @@ import { outside } from './outside.ts';
 
 const root = join(import.meta.dirname, '../..');
 
-/** The modules that applications import from the package, by the names of their files. */
+/** The package's public modules, keyed by file name. */
 interface Modules {
   readonly server: typeof import('../../src/embedded/index.ts');
   readonly testing: typeof import('../../src/testing/index.ts');
 }
 
-/** A module of the package in its compiled form, whose threads start much faster than those of the source. */
+/**
+ * Imports the compiled form of a package module, whose threads start much faster than they do from
+ * source.
+ */
 export async function packageModule<Name extends keyof Modules>(
   name: Name,
 ): Promise<Modules[Name]> {

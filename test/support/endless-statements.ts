@@ -2,17 +2,23 @@
 export interface EndlessStatement {
   readonly name: string;
   readonly sql: string;
-  /** It holds the write lock of its database. */
+  /** Whether the statement holds the database's write lock. */
   readonly writes: boolean;
 }
 
 const counting = 'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n)';
 
-/** One call of a function that compares long texts at each place of a longer text: SQLite cannot stop in the middle of it. */
+/**
+ * A single function call that compares a long string at every position of an even longer one.
+ * SQLite cannot interrupt it.
+ */
 const place = "instr(hex(zeroblob(5000000)), hex(zeroblob(2000000)) || '1')";
 const pattern = "substr(hex(zeroblob(25000)), 1, 49000) || '1'";
 
-/** Statements that take long in many steps, and statements that take long in one step. Each expects a table `t(v)` with a row. */
+/**
+ * Statements that are slow because they take many steps, or because of a single slow step. Each
+ * requires a table `t(v)` with a row in it.
+ */
 export const endlessStatements: readonly EndlessStatement[] = [
   ...[
     ['a query', `${counting} SELECT count(*) FROM n`],

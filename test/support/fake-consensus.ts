@@ -10,23 +10,26 @@ import type { Proposer } from '../../src/replica/proposer.ts';
 export const selfId = 1n as ServerId;
 export const selfAddress = '127.0.0.1:9001';
 
-/** Stands in for Raft. The test decides when commands are committed and when the leadership is confirmed or lost. */
+/**
+ * A fake Raft that lets the test decide when commands commit, and when leadership is confirmed or
+ * lost.
+ */
 export class FakeConsensus implements Consensus, Proposer {
   machine: StateMachine | undefined;
   latest: Transition;
   /** Whether the leader has a lease. */
   lease = true;
-  /** Commits every proposal at once. When false, the test calls `commit`. */
+  /** If true, every proposal commits immediately. Otherwise the test must call `commit`. */
   committing = true;
-  /** Proposals that are not committed yet. */
+  /** The uncommitted proposals. */
   waiting: { readonly ticket: Ticket; readonly command: Buffer }[] = [];
-  /** All commands that were proposed. */
+  /** Every command proposed so far. */
   readonly proposed: Buffer[] = [];
-  /** Calls of confirmLeadership that wait for `confirm`. */
+  /** The `confirmLeadership` calls that are waiting for `confirm`. */
   confirmations: { resolve(): void; reject(error: DqliteError): void }[] = [];
   readonly changes: Change[] = [];
   readonly transfers: (ServerId | undefined)[] = [];
-  /** The error with which changes and transfers fail; undefined: they succeed. */
+  /** The error with which membership changes and transfers fail, or undefined if they succeed. */
   refusal: ErrorName | undefined;
   readonly #unapplied: (() => void)[] = [];
   #lastTicket = 0;
@@ -83,14 +86,14 @@ export class FakeConsensus implements Consensus, Proposer {
     this.machine?.transition(this.latest);
   }
 
-  /** This server becomes the leader of the next term. */
+  /** Makes this server the leader of the next term. */
   lead(ready = true): void {
     const term = (this.latest.term + 1) as Term;
     const leader = { id: selfId, address: selfAddress };
     this.become({ state: 'leader', term, leader, ready, transferring: false });
   }
 
-  /** Another server becomes the leader. The waiting proposals are dropped. */
+  /** Makes another server the leader, and drops the pending proposals. */
   loseLeadership(): void {
     this.waiting = [];
     const term = (this.latest.term + 1) as Term;
@@ -102,14 +105,17 @@ export class FakeConsensus implements Consensus, Proposer {
     return new Promise((resolve, reject) => this.confirmations.push({ resolve, reject }));
   }
 
-  /** Waits for the entry as a real server does: the test applies it with `commitForeign`. */
+  /**
+   * Resolves once the log entry at `index` has been applied, as on a real server. The test applies
+   * entries by calling `commitForeign`.
+   */
   async untilApplied({ index }: EntryName): Promise<void> {
     while (this.#index < index) {
       await new Promise<void>((resolve) => this.#unapplied.push(resolve));
     }
   }
 
-  /** Confirms the leadership, or refuses to, for all waiting calls. */
+  /** Resolves all pending `confirmLeadership` calls, or rejects them with `refusal`. */
   confirm(refusal?: ErrorName): void {
     for (const { resolve, reject } of this.confirmations.splice(0)) {
       if (refusal === undefined) resolve();

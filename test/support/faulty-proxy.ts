@@ -3,28 +3,36 @@ import { connect, createServer, type Socket } from 'node:net';
 import type { Test } from 'tap';
 import { freePort } from './ports.ts';
 
-/** What happens once, at the first chunk in either direction that meets the condition. */
+/** A one-time fault, triggered by the first chunk in either direction that meets its condition. */
 export interface Fault {
-  /** The condition: this many bytes have passed. */
+  /** Triggers the fault once this many bytes have passed. */
   readonly afterBytes?: number;
-  /** The condition: the chunk holds this text. */
+  /** Triggers the fault on a chunk that contains this string. */
   readonly atText?: string;
-  /** A bit changes in the middle of a long chunk, where pages are. */
+  /** If true, the fault flips a bit in the middle of a long chunk, where the page data is. */
   readonly flips?: boolean;
-  /** The chunk passes, and the connection is cut when the next one comes from the server. The action runs then. */
+  /**
+   * If true, the fault loses a response: the proxy forwards the triggering chunk, and when the
+   * server's next chunk arrives, it runs `action` and cuts the connection.
+   */
   readonly losesAnswer?: boolean;
-  /** The connection is cut after the action, and the chunk is lost. */
+  /**
+   * If true, the fault drops the triggering chunk, and cuts the connection after `action` has run.
+   */
   readonly cuts?: boolean;
-  /** The chunk waits for it. */
+  /** An action that must complete before the chunk is forwarded. */
   readonly action?: () => unknown;
 }
 
 const longChunkBytes = 8192;
 
-/** Stands between a command and the servers of a test, so that a fault comes at an exact point of their conversation. */
+/**
+ * A proxy between a `dqlited` CLI command and the test's servers, which injects a fault at an exact
+ * point in their conversation.
+ */
 export class FaultyProxy {
   readonly addresses: string[] = [];
-  /** Connections and chunks from commands so far. */
+  /** The number of connections and data chunks received from CLI commands so far. */
   readonly counts = { connections: 0, requests: 0 };
   readonly #servers: readonly string[];
   #fault: Fault | undefined;
@@ -46,7 +54,7 @@ export class FaultyProxy {
     return proxy;
   }
 
-  /** Sets the next fault. Returns whether the one before has happened. */
+  /** Arms the next fault. Returns whether the previous one was triggered. */
   arm(fault: Fault | undefined): boolean {
     const hasHappened = this.#fault === undefined;
     this.#fault = fault;
@@ -95,7 +103,10 @@ export class FaultyProxy {
     return fault;
   }
 
-  /** Answers name the proxy instead of the server. All ports of tests have five digits. */
+  /**
+   * Replaces server addresses in a response with the proxy's. The length is unchanged because all
+   * test ports have five digits.
+   */
   #renamed(chunk: Buffer): Buffer {
     for (const [i, address] of this.#servers.entries()) {
       const at = chunk.indexOf(address);

@@ -1,11 +1,14 @@
 import type { DatabaseRight, Identity, Rights } from '../../src/gateway/ports/access.ts';
 
-/** Rights that a test gives to a client, and may change while the client is connected. */
+/**
+ * The permissions that a test grants to a client. The test may change them while the client is
+ * connected.
+ */
 export type GivenRights = Partial<Pick<Rights, 'known' | 'changesCluster' | 'speaksRaft'>> & {
   readonly databases?: Readonly<Record<string, DatabaseRight>>;
 };
 
-/** An identity whose rights a test sets by hand. */
+/** An identity whose permissions the test sets directly. */
 export class GivenIdentity implements Identity {
   readonly name: string;
   readonly proof = 'certificate';

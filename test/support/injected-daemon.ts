@@ -2,18 +2,21 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { type DaemonOptions, daemonCommand } from './daemon.ts';
 import { outside } from './outside.ts';
 
-/** Why this machine cannot run an `InjectedDaemon`; false when it can. For the `skip` option of a test. */
+/**
+ * A test's `skip` option: the reason why this machine cannot run an `InjectedDaemon`, or false if
+ * it can.
+ */
 export const noStrace =
   spawnSync('strace', ['-V']).status === 0 ? false : 'strace is not installed';
 
-/** A daemon whose system calls fail or take long, because strace changes them. */
+/** A daemon that runs under strace, which injects errors or delays into its system calls. */
 export class InjectedDaemon {
   readonly ended: Promise<number | null>;
   readonly ready: Promise<void>;
   readonly #child: ChildProcess;
   log = '';
 
-  /** @param injection for `strace -e inject=`, such as `pwritev2:error=EIO:when=30+` */
+  /** @param injection the argument of `strace -e inject=`, such as `pwritev2:error=EIO:when=30+` */
   constructor(options: DaemonOptions & { readonly port: number }, injection: string) {
     const { command, args } = daemonCommand(options);
     const [call] = injection.split(':');
@@ -35,7 +38,7 @@ export class InjectedDaemon {
     try {
       process.kill(-this.#child.pid, 'SIGKILL');
     } catch {
-      // The processes have ended already.
+      // The processes have already exited.
     }
   }
 }

@@ -11,7 +11,10 @@ function fails(): never {
   throw new Error('all pages are in memory');
 }
 
-/** SQL threads without threads: each is an engine of its own, and messages arrive in a later turn of the clock. */
+/**
+ * Emulates SQL threads on the current thread. Each has its own engine, and messages arrive in a
+ * later turn of the clock.
+ */
 export function inlineSqlThreads(
   clock: Clock,
   makeEngine: () => Engine,

@@ -1,18 +1,18 @@
-/** A request of libSQL's protocol, as JSON. */
+/** A libSQL protocol request in JSON form. */
 export type LibsqlRequest = { readonly type: string; readonly [field: string]: unknown };
 
-/** A client that speaks libSQL's protocol in its plainest form: what it sends is what the test says. */
+/** A minimal libSQL client that sends exactly what the test specifies. */
 export class LibsqlStream {
   readonly url: string;
   baton: string | null = null;
 
-  /** @param url of the database: http://127.0.0.1:9001/app */
+  /** @param url the database's URL, such as http://127.0.0.1:9001/app */
   constructor(url: string) {
     this.url = url;
   }
 
-  /** Sends requests, and returns their results: responses, or errors. */
-  // biome-ignore lint/suspicious/noExplicitAny: tests compare the answers with `match`
+  /** Sends requests, and returns a response or an error for each. */
+  // biome-ignore lint/suspicious/noExplicitAny: tests compare the responses with `match`
   async send(...requests: LibsqlRequest[]): Promise<any[]> {
     const { body, status } = await post(`${this.url}/v3/pipeline`, { baton: this.baton, requests });
     if (status !== 200) throw new Error(`${status} ${body}`);
@@ -22,7 +22,7 @@ export class LibsqlStream {
     return results.map(({ response, error }: any) => error ?? response);
   }
 
-  /** Runs a statement. Returns its result, or its error. */
+  /** Runs a statement, and returns its result or error. */
   // biome-ignore lint/suspicious/noExplicitAny: see above
   async execute(sql: string, ...values: (string | number | null)[]): Promise<any> {
     const [response] = await this.send(execute(sql, ...values));
@@ -30,12 +30,12 @@ export class LibsqlStream {
   }
 }
 
-/** A request that runs one statement. */
+/** Builds a request that runs one statement. */
 export function execute(sql: string, ...values: (string | number | null)[]): LibsqlRequest {
   return { type: 'execute', stmt: statement(sql, ...values) };
 }
 
-/** A statement, for `execute` and `batch`. */
+/** Builds a statement for an `execute` or `batch` request. */
 export function statement(sql: string, ...values: (string | number | null)[]) {
   const args = values.map((value) => {
     if (value === null) return { type: 'null' };
@@ -45,12 +45,12 @@ export function statement(sql: string, ...values: (string | number | null)[]) {
   return { sql, args };
 }
 
-/** Sends JSON. */
+/** Posts `body` as JSON. */
 export function post(url: string, body: unknown): ReturnType<typeof ask> {
   return ask(url, JSON.stringify(body));
 }
 
-/** Sends a body as it is. The answer keeps a byte order mark. */
+/** Posts `body` verbatim. A byte order mark in the response is preserved. */
 export async function ask(
   url: string,
   body: string | Uint8Array,

@@ -16,7 +16,10 @@ const insertions = [
   ],
 ];
 
-/** A sample with a few random changes, for fuzz tests: bytes are removed, repeated, replaced and put in. */
+/**
+ * Applies a few random mutations to a fuzzing sample, by deleting, repeating, replacing or
+ * inserting bytes.
+ */
 export function mutated(random: Random, sample: string | Buffer): Buffer {
   let bytes = Buffer.from(sample);
   for (let left = random.int(1, 3); left > 0; left--) {

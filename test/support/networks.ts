@@ -6,8 +6,8 @@ const execute = promisify(execFile);
 let made = 0;
 
 /**
- * A network namespace for each of these IP addresses. The namespaces reach each other and nothing else. The end of the test removes them.
- * @returns their names
+ * Creates a network namespace for each IP address, and returns their names. The namespaces can
+ * reach only each other, and are removed when the test ends.
  */
 export async function isolatedNetworks(t: Test, addresses: readonly string[]): Promise<string[]> {
   const prefix = `dqlited-${process.pid}-${made++}`;

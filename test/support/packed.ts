@@ -8,8 +8,8 @@ import { outside } from './outside.ts';
 const root = join(import.meta.dirname, '../..');
 
 /**
- * A folder in which the package `dqlited` is installed as npm would install it from its tarball. The packages that it depends on are
- * those of this checkout. The end of the test removes the folder.
+ * Creates a directory with the `dqlited` package installed as npm would install it from its
+ * tarball, but with this checkout's dependencies. The directory is removed when the test ends.
  */
 export async function packedPackage(t: Test): Promise<string> {
   const folder = await temporaryDirectory(t);

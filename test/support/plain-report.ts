@@ -1,7 +1,7 @@
 import type { ServerId } from '../../src/base/ids.ts';
 import type { Report } from '../../src/protocol/report.ts';
 
-/** What a server reports where no test looks at it. */
+/** Returns a placeholder report for tests that do not inspect it. */
 export async function plainReport(): Promise<Report> {
   return { version: '', id: 1n as ServerId, address: '', state: 'member' };
 }

@@ -1,19 +1,22 @@
 import { createServer, type Server } from 'node:net';
 
 /**
- * Ports of 127.0.0.1 for the servers of tests. Test files run side by side, so that two of them must not get the same
- * port: see `reserve`.
+ * The first port of each of the two ranges from which `freePort` allocates loopback ports for test
+ * servers. Test files run concurrently, and `reserve` keeps two of them from getting the same port.
  */
 
 const FREE_PORTS = [21000, 21600];
 const PORTS_PER_RANGE = 100;
 const FIRST_LASTING_PORT = 21_700;
-/** The ports from 21880 on belong to the clusters of test/mixed. */
+/**
+ * The number of ports in the range of `lastingPort`, 21700 to 21879. The ports from 21880 up are
+ * reserved for the clusters of test/mixed.
+ */
 const LASTING_PORTS = 180;
 let freeHandedOut = 0;
 let lastingHandedOut = 0;
 
-/** A port that no program listens on. It is below the range from which the kernel takes ports for clients. */
+/** Returns an unused port below the kernel's ephemeral port range. */
 export async function freePort(): Promise<number> {
   for (let i = 0; i < FREE_PORTS.length * PORTS_PER_RANGE; i++) {
     const at = (process.pid + freeHandedOut++) % (FREE_PORTS.length * PORTS_PER_RANGE);
@@ -25,8 +28,8 @@ export async function freePort(): Promise<number> {
 }
 
 /**
- * A free port for a server that stops and starts again: `freePort` never returns it to another test while the server is
- * down.
+ * Returns a free port for a server that will be restarted. It comes from a range that `freePort`
+ * does not use, so that no other test takes it while the server is down.
  */
 export async function lastingPort(): Promise<number> {
   for (let i = 0; i < LASTING_PORTS; i++) {
@@ -36,7 +39,7 @@ export async function lastingPort(): Promise<number> {
   throw new Error('no free port');
 }
 
-/** Whether a server can listen on the port now. */
+/** Returns whether a server can listen on the port right now. */
 export function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -49,8 +52,9 @@ const RESERVED_PORTS = 64;
 const reservations: Server[] = [];
 
 /**
- * Reserves a port for this process; false when another process has it. An abstract socket with the port in its name is the
- * reservation. It ends with the process, or after 64 more reservations.
+ * Reserves a port for this process, or returns false if another process holds it. The reservation
+ * is an abstract socket named after the port. It lasts until the process exits or makes 64 more
+ * reservations.
  */
 function reserve(port: number): Promise<boolean> {
   const reservation = createServer().unref();

@@ -1,17 +1,20 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Has a folder for each release, named after its commit. */
+/**
+ * The directory of release fixtures. It has one subdirectory per release, named after the release's
+ * commit.
+ */
 export const releasesFolder = join(import.meta.dirname, '../fixtures/releases');
 
-/** A release whose promises this checkout must keep. */
+/** A release with which this checkout must stay compatible. */
 export interface Release {
   readonly commit: string;
   readonly version: string;
   readonly folder: string;
 }
 
-/** All recorded releases. */
+/** Returns all recorded releases. */
 export function releases(): Release[] {
   return readdirSync(releasesFolder, { withFileTypes: true })
     .filter((entry) => entry.isDirectory())

@@ -1,6 +1,8 @@
 const utf16 = (text) => Buffer.from(text, 'utf16le');
 
-/** A text as editors, Windows and PowerShell save it. */
+/**
+ * Returns `text` in the encodings and line endings that editors, Windows and PowerShell produce.
+ */
 export function savedForms(text: string): Record<string, Buffer> {
   const crlf = text.replaceAll('\n', '\r\n');
   return {

@@ -1,18 +1,19 @@
-/** The forms of the passwords, tokens and keys that tests use. */
+/** Matches the passwords, tokens and keys that tests use. */
 const secrets = new RegExp(
   [
-    // The passwords of tests begin with these words. In a header they are in base64, behind the name of the user.
+    // Test passwords start with "let me see", "let me do" or "let me in". In an HTTP header they
+    // are base64-encoded with the user name, so the next pattern matches such headers instead.
     'let(?: |%20)me(?: |%20)(?:see|do|in)',
     '(?:Basic|Bearer) [\\w+/]{8}',
     'scrypt:\\d',
     'eyJ[\\w-]+\\.eyJ',
     'dqlited-join:[\\w-]{8}',
-    // The beginnings of private keys on the curve P-256, in base64.
+    // The base64 prefixes of P-256 private keys.
     'MIGHAgEAMBMGByqGSM49|MHcCAQEE',
   ].join('|'),
 );
 
-/** Fails the test when a log has a secret. The log of every server that a test starts comes through here. */
+/** Fails the test if the log contains a secret. Every test server's log is checked this way. */
 export function refuseSecrets(log: string): void {
   const found = secrets.exec(log);
   if (found === null) return;

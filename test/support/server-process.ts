@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { outside } from './outside.ts';
 import { refuseSecrets } from './secrets.ts';
 
-// Most tests need both a port and a server.
+// Re-exported because most tests need both a port and a server.
 export { freePort, lastingPort } from './ports.ts';
 
 /** A server that runs in another process, on 127.0.0.1. */
@@ -12,15 +12,18 @@ export interface ServerProcess {
   readonly address: string;
   readonly processId: number;
   readonly running: boolean;
-  /** "running", or how the process ended, for messages. */
+  /** "running", or how the process exited, for use in messages. */
   readonly ending: string;
-  /** Everything that the server has written to stderr. */
+  /** Returns everything that the server has written to stderr. */
   log(): string;
-  /** Resident memory, from /proc. */
+  /** Returns the resident set size, read from /proc. */
   residentBytes(): number;
-  /** Sends SIGKILL. Resolves when the process has ended. */
+  /** Sends SIGKILL, and resolves once the process has exited. */
   kill(): Promise<void>;
-  /** Sends SIGTERM, and SIGKILL after 20 s. Resolves with the exit code, or with null after SIGKILL. */
+  /**
+   * Sends SIGTERM, followed by SIGKILL after 20 s. Resolves to the exit code, or to null if the
+   * process was killed.
+   */
   stop(): Promise<number | null>;
 }
 
@@ -29,7 +32,7 @@ export interface ServerCommand {
   readonly command: string;
   readonly args: readonly string[];
   readonly port: number;
-  /** The server prints this on stdout when it is ready. */
+  /** The text that the server prints on stdout when it is ready. */
   readonly ready: string;
   readonly environment?: Readonly<Record<string, string>>;
 }
@@ -38,14 +41,14 @@ const START_TIMEOUT_MS = 60_000;
 const STOP_TIMEOUT_MS = 20_000;
 const MAXIMUM_LOG_BYTES = 64 << 20;
 
-/** Starts a server. Resolves when the server is ready; rejects, with its stderr, when it ends before. */
+/** Starts a server and resolves once it is ready. Rejects with its stderr if it exits first. */
 export async function startServer(description: ServerCommand): Promise<ServerProcess> {
   const { server, ready } = launchServer(description);
   await ready;
   return server;
 }
 
-/** The same for a server that may never be ready. */
+/** Like `startServer`, but does not wait, for a server that may never become ready. */
 export function launchServer(description: ServerCommand): {
   readonly server: ServerProcess;
   readonly ready: Promise<void>;
@@ -70,7 +73,9 @@ export async function startAndKill(description: ServerCommand, afterMs: number):
   await starting;
 }
 
-/** The servers of this test process. They are killed when the process ends, whatever the reason. */
+/**
+ * The servers that this test process started. They are killed when it exits, for whatever reason.
+ */
 const running = new Set<ChildProcess>();
 function killAll(): void {
   for (const child of running) child.kill('SIGKILL');
@@ -102,10 +107,11 @@ class Child implements ServerProcess {
     let lastText = '';
     child.stderr?.on('data', (bytes: Buffer) => {
       if (this.#log.length < MAXIMUM_LOG_BYTES) this.#log += bytes.toString();
-      // A secret may be divided between two pieces.
+      // Keep the end of the previous chunk, because a secret may be split across two chunks.
       lastText = lastText.slice(-100) + bytes.toString();
       refuseSecrets(lastText);
-      // A server survives a bug in one session, but no test may.
+      // A server survives a bug in one session by closing that session, so fail the test when the
+      // log reports one.
       if (lastText.includes('closed a session after an internal error')) {
         throw new Error(`a session has failed an assertion: ${this.#log.slice(-3000)}`);
       }

@@ -1,11 +1,12 @@
 /**
- * How much of the long tests runs. `npm test` should take at most three minutes on two CPUs, and
- * `.ci/run`, which sets CI, at most thirty. `.ci/nightly` also sets NIGHTLY and has no time limit.
- * test/plan.ts decides the same for whole files.
+ * Reads the settings that control how many rounds or seeds the long tests run. `npm test` should
+ * take at most three minutes on two CPUs. `.ci/run` sets the CI variable, and should take at most
+ * thirty minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. test/plan.ts decides
+ * which whole files each of these runs includes.
  */
 import { LEFT_TO_NIGHTLY } from '../plan.ts';
 
-/** Tests read the environment only here. */
+/** Reads an environment variable. Tests must read the environment only through this function. */
 function setting(name: string): string | undefined {
   // biome-ignore lint/style/noProcessEnv: the documented way to lengthen or repeat a test by hand
   return process.env[name];
@@ -14,25 +15,34 @@ function setting(name: string): string | undefined {
 const runsInFull = Boolean(setting('CI'));
 const isNightly = runsInFull && Boolean(setting('NIGHTLY'));
 
-/** Options of a test that runs only where CI is set. */
+/** Options for a test that runs only if CI is set. */
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
 
-/** Options of a test that only `.ci/nightly` runs. */
+/** Options for a test that only `.ci/nightly` runs. */
 export const nightlyOnly = { skip: isNightly ? false : LEFT_TO_NIGHTLY };
 
-/** The defaults of an amount: `short` for a person, `full` in CI, and optionally more at night. */
+/**
+ * The defaults for a setting such as an iteration count: `short` for local runs, `full` for CI, and
+ * optionally a higher value for nightly runs.
+ */
 export interface Amount {
   readonly short: number;
   readonly full: number;
   readonly nightly?: number;
 }
 
-/** The text in an environment variable, for example the path of another program; `otherwise` when it is not set. */
+/**
+ * Returns an environment variable, such as the path of another program, or `otherwise` if it is
+ * unset.
+ */
 export function textSetting(name: string, otherwise: string): string {
   return setting(name) ?? otherwise;
 }
 
-/** The number in an environment variable, for example how often a test repeats something; `otherwise` when it is not set. */
+/**
+ * Returns a numeric environment variable, such as an iteration count, or `otherwise` if it is
+ * unset.
+ */
 export function numberSetting(name: string, otherwise: number | Amount): number {
   const value = Number(setting(name) ?? defaultOf(name, otherwise));
   if (!Number.isFinite(value)) throw new Error(`${name} must be a number`);
@@ -44,7 +54,7 @@ function defaultOf(name: string, otherwise: number | Amount): number {
   const { short, full, nightly = full } = otherwise;
   if (isNightly) return nightly;
   const amount = runsInFull ? full : short;
-  // The test runner reads this comment of the report.
+  // Print a TAP comment, from which the test runner reports that the test was shortened.
   if (amount < nightly)
     process.stdout.write(`# shortened: ${name}=${amount} instead of ${nightly}\n`);
   return amount;

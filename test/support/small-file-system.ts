@@ -3,7 +3,10 @@ import { closeSync, openSync, writeSync } from 'node:fs';
 import type { Test } from 'tap';
 import { temporaryDirectory } from './daemon.ts';
 
-/** Mounts a file system until the end of the test. Without the right to do so it reports a skip and returns undefined. */
+/**
+ * Mounts a small tmpfs until the test ends. Without permission to mount, reports a skip and returns
+ * undefined.
+ */
 export async function smallFileSystem(t: Test, mebibytes: number): Promise<string | undefined> {
   const place = await temporaryDirectory(t);
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'tmpfs', place]);
@@ -15,7 +18,7 @@ export async function smallFileSystem(t: Test, mebibytes: number): Promise<strin
   return place;
 }
 
-/** Fills the file system with a file at this path. */
+/** Fills up the file system by writing a file at `path`. */
 export function fill(path: string): void {
   const file = openSync(path, 'w');
   const bytes = Buffer.alloc(64 * 1024);

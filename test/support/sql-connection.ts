@@ -1,7 +1,7 @@
 import { handshake, type Parameter, request, WireConnection } from './wire.ts';
 import { decodeRows, type WireValue } from './wire-rows.ts';
 
-/** The server answered with an error. */
+/** An error response from the server. */
 export class WireFailure extends Error {
   override readonly name = 'WireFailure';
   readonly code: number;
@@ -12,7 +12,10 @@ export class WireFailure extends Error {
   }
 }
 
-/** The connection ended, or no answer came in time. The server may have executed the request or not. */
+/**
+ * The connection closed or the request timed out. The server may or may not have executed the
+ * request.
+ */
 export class NoAnswer extends Error {
   override readonly name = 'NoAnswer';
 }
@@ -20,7 +23,7 @@ export class NoAnswer extends Error {
 /** A connection to one database. It sends one request at a time. */
 export class SqlConnection {
   readonly wire: WireConnection;
-  /** How long an answer may take. */
+  /** How long to wait for a response. */
   timeoutMs = 20_000;
 
   private constructor(wire: WireConnection) {
@@ -35,13 +38,13 @@ export class SqlConnection {
     return connection;
   }
 
-  /** Sends a request. @returns the body of its first response */
+  /** Sends a request and returns the body of its first response. */
   async call(message: Buffer): Promise<Buffer> {
     this.wire.send(message);
     return this.next();
   }
 
-  /** Waits for one more response. @returns its body */
+  /** Waits for the next response and returns its body. */
   async next(): Promise<Buffer> {
     const received = await this.wire.receive(this.timeoutMs);
     if (received.kind !== 'message') {
@@ -61,7 +64,7 @@ export class SqlConnection {
     return { lastInsertId: body.readBigInt64LE(0), rowsAffected: body.readBigInt64LE(8) };
   }
 
-  /** Runs a query. @returns all rows, without the type codes of their values */
+  /** Runs a query and returns all rows, without type codes. */
   async query(sql: string, values: readonly Parameter[] = []): Promise<WireValue['value'][][]> {
     const rows: WireValue['value'][][] = [];
     let body = await this.call(request.querySql(sql, values));

@@ -4,14 +4,17 @@ import { createInterface } from 'node:readline';
 import type { Test } from 'tap';
 import { until } from './until.ts';
 
-/** A subscription over plain HTTP, which keeps all lines. */
+/** A plain HTTP subscription that records every line. */
 export class Subscriber {
   readonly answer: IncomingMessage;
-  /** Also the empty ones. */
+  /** All lines received, including empty ones. */
   readonly all: string[] = [];
   isEnded = false;
 
-  /** Resolves when the head of the answer has come. With a body it is a POST. The end of the test closes the connection. */
+  /**
+   * Subscribes, and resolves once the response headers arrive. Uses POST if there is a body. The
+   * connection is closed when the test ends.
+   */
   static async open(t: Test, url: string, body?: unknown, options: RequestOptions = {}) {
     const sent = request(url, { method: body ? 'POST' : 'GET', agent: false, ...options });
     t.teardown(() => sent.destroy());
@@ -34,7 +37,7 @@ export class Subscriber {
     return this.all.filter((line) => line !== '');
   }
 
-  /** Waits until the last line is this one. */
+  /** Waits until the last line matches `wanted`. */
   until(wanted: string | RegExp): Promise<void> {
     const fits = (line = '') => (typeof wanted === 'string' ? line === wanted : wanted.test(line));
     return until(
@@ -43,7 +46,7 @@ export class Subscriber {
     );
   }
 
-  /** The code of the error in the last line, when the answer has ended. */
+  /** Waits for the response to end, and returns the error code in its last line. */
   async ending(): Promise<string | undefined> {
     await until(
       () => this.isEnded,
@@ -53,7 +56,10 @@ export class Subscriber {
   }
 }
 
-/** The value of a metric. @param name with its labels */
+/**
+ * Returns the value of a metric.
+ * @param name the metric's name, including its labels
+ */
 export async function metricOf(address: string, name: string): Promise<number> {
   const body = await (await fetch(`http://${address}/metrics`)).text();
   const line = body.split('\n').find((one) => one.startsWith(`${name} `));

@@ -9,9 +9,12 @@ import { lastingPort, type ServerProcess } from './server-process.ts';
 import { numberSetting } from './settings.ts';
 import { until } from './until.ts';
 
-/** A fixed timing: a busy machine causes an election only when the leader gets no CPU time for 3 seconds. */
+/**
+ * The network latency that test servers assume. Their election timeout is 15 times this, or 3 s by
+ * default, so a busy machine causes an election only if the leader gets no CPU time for that long.
+ */
 export const LATENCY_MS = numberSetting('LATENCY_MS', 200);
-/** The election timeout with this latency. */
+/** The election timeout that results from this latency. */
 export const ELECTION_TIMEOUT_MS = 15 * LATENCY_MS;
 const DEADLINE_MS = 60_000;
 
@@ -26,9 +29,12 @@ export interface Node {
 /** A cluster of daemons, each in its own process. */
 export class TestCluster {
   readonly nodes: Node[] = [];
-  /** How `members` connects. Undefined: in plain text. */
+  /**
+   * The function with which the `members` client opens connections, for example with TLS. If
+   * undefined, the client connects without TLS.
+   */
   dial: Dial | undefined;
-  /** The `dqlited` program that later starts run. Undefined: the one of this checkout. */
+  /** The `dqlited` executable for servers started from now on. Defaults to this checkout's. */
   command: string | undefined;
   readonly #base: string;
   #lastId = 0;
@@ -41,12 +47,17 @@ export class TestCluster {
     this.#flags = ['--network-latency', String(LATENCY_MS), '--role-interval', '200', ...flags];
   }
 
-  /** A cluster without servers. The end of the test removes its processes and files. */
+  /**
+   * Creates a cluster with no servers. Its processes and files are cleaned up when the test ends.
+   */
   static async empty(t: Test, flags: readonly string[] = []): Promise<TestCluster> {
     return new TestCluster(t, await temporaryDirectory(t), flags);
   }
 
-  /** A cluster of `count` servers. Resolves when three of them, or all of fewer, are voters. */
+  /**
+   * Starts a cluster of `count` servers. Resolves once three of them are voters, or all of them if
+   * there are fewer.
+   */
   static async of(
     t: Test,
     count: number,
@@ -69,7 +80,7 @@ export class TestCluster {
     return new Cluster(this.addresses, this.dial);
   }
 
-  /** Starts one more server. It joins the cluster, unless it is the first one. */
+  /** Starts another server, which joins the cluster unless it is the first. */
   async add(
     id = ++this.#lastId,
     more: readonly string[] = [],
@@ -85,7 +96,7 @@ export class TestCluster {
     return node;
   }
 
-  /** Starts a stopped server again, on its directory. */
+  /** Restarts a stopped server with its existing directory. */
   async start(node: Node, more: readonly string[] = []): Promise<void> {
     const { directory, id, process } = node;
     const flags = [...this.#flags, ...more];
@@ -97,7 +108,7 @@ export class TestCluster {
     return this.command === undefined ? {} : { command: this.command };
   }
 
-  /** Ends a server that was removed from the cluster, and starts a new one. */
+  /** Stops a server that was removed from the cluster, and starts a new one. */
   async replace(node: Node): Promise<Node> {
     await node.process.stop();
     this.nodes.splice(this.nodes.indexOf(node), 1);
@@ -108,7 +119,7 @@ export class TestCluster {
     return this.at(await this.members.leader(AbortSignal.timeout(DEADLINE_MS)));
   }
 
-  /** The server at an address. */
+  /** Returns the server at `address`. */
   at(address: string): Node {
     const node = this.nodes.find((candidate) => candidate.address === address);
     if (node === undefined) throw new Error(`no server at ${address}`);
@@ -119,7 +130,7 @@ export class TestCluster {
     return askControl(node.directory, 'status', 10_000);
   }
 
-  /** Waits until each role has exactly this number of members. */
+  /** Waits until each role has exactly the given number of members. */
   async untilRoles(wanted: Readonly<Record<string, number>>): Promise<void> {
     let roles: string[] = [];
     const signal = AbortSignal.timeout(DEADLINE_MS);
@@ -134,7 +145,7 @@ export class TestCluster {
     );
   }
 
-  /** Waits until all servers have applied the newest entry of the log. */
+  /** Waits until all servers have applied the last log entry. */
   async untilApplied(nodes: readonly Node[] = this.nodes): Promise<void> {
     await until(
       async () => {

@@ -15,7 +15,7 @@ const hook = createHook({
 });
 
 /**
- * Runs `work`, and adds up the delays of the timers that it started and that fired. Unlike the elapsed
+ * Runs `work`, and sums the delays of the timers that it started and that fired. Unlike elapsed
  * time, this sum does not grow on a slow or busy machine.
  */
 export async function withTimerWaits(work) {

@@ -1,14 +1,14 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 
-/** Makes tokens without the library that checks them. */
+/** Signs tokens independently of the library that verifies them. */
 export class TokenSigner {
   readonly #pair = generateKeyPairSync('ed25519');
   readonly pem = String(this.#pair.publicKey.export({ type: 'spki', format: 'pem' }));
-  /** The 32 bytes of the public key in Base64. */
+  /** The 32-byte public key in base64url. */
   readonly raw = String(this.#pair.publicKey.export({ format: 'jwk' }).x);
 
-  /** Writes the public key. Returns the flags of `dqlited start`. */
+  /** Writes the public key to `path`, and returns the matching flags for `dqlited start`. */
   flagsWith(path: string): string[] {
     writeFileSync(path, this.pem);
     return ['--jwt-key-file', path];
@@ -20,13 +20,13 @@ export class TokenSigner {
   }
 }
 
-/** The first two parts of a token. */
+/** Returns a token's header and payload, without a signature. */
 export function unsignedToken(alg: string, claims: object): string {
   const parts = [{ alg, typ: 'JWT' }, claims];
   return parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.');
 }
 
-/** A value for the claims `exp` and `nbf`. */
+/** Returns a timestamp for the `exp` and `nbf` claims. */
 export function inSeconds(seconds: number): number {
   return Math.ceil(Date.now() / 1000) + seconds;
 }

@@ -1,4 +1,7 @@
-/** Waits until `condition` is true. @throws Error after `minutes`, with the text of `what` */
+/**
+ * Waits until `condition` is true.
+ * @throws Error after `minutes`, with the description that `what` returns
+ */
 export async function until(
   condition: () => boolean | Promise<boolean>,
   what: () => string,

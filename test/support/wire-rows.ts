@@ -1,4 +1,7 @@
-/** A value of a row with its type code. Only the code tells a number from a unix time (9) or a boolean (11). */
+/**
+ * A column value with its type code. Only the code distinguishes a number from a Unix time (9) or a
+ * boolean (11).
+ */
 export interface WireValue {
   readonly code: number;
   readonly value: null | number | bigint | string | Buffer;
@@ -8,16 +11,19 @@ export interface WireValue {
 export interface WireRows {
   readonly names: readonly string[];
   readonly rows: readonly (readonly WireValue[])[];
-  /** `part`: more rows follow in the next message. */
+  /** `part` means that more rows follow in the next message. */
   readonly marker: 'done' | 'part';
-  /** The padding behind blobs, as offsets in the body. A server may send any bytes there. */
+  /** The body offsets of the padding after blobs, where a server may send arbitrary bytes. */
   readonly paddings: readonly (readonly [from: number, to: number])[];
 }
 
 const DONE = 0xffffffffffffffffn;
 const PART = 0xeeeeeeeeeeeeeeeen;
 
-/** Decodes the body of a ROWS response. @throws Error when the body breaks the protocol */
+/**
+ * Decodes the body of a ROWS response.
+ * @throws Error if the body is malformed
+ */
 export function decodeRows(body: Buffer): WireRows {
   const cursor = new Cursor(body);
   const names: string[] = [];

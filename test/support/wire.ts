@@ -2,17 +2,18 @@ import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectSecurely } from 'node:tls';
 
 /**
- * A second implementation of the protocol, for tests. It shares no code with `src/protocol`, so that a mistake there cannot
- * hide. docs/wire-protocol.md describes the messages.
+ * An independent implementation of the wire protocol, for tests. It shares no code with
+ * `src/protocol`, so a bug there cannot cancel itself out. docs/wire-protocol.md describes the
+ * messages.
  */
 
-/** What `receive` returns. `silent`: nothing came in time. */
+/** The result of `receive`. `silent` means that it timed out. */
 export type Received =
   | { readonly kind: 'message'; readonly bytes: Buffer }
   | { readonly kind: 'closed' }
   | { readonly kind: 'silent' };
 
-/** The first 8 bytes that a client sends: version 1 of the protocol. */
+/** The first 8 bytes that a client sends, which select protocol version 1. */
 export const handshake = uint64(1);
 
 const HEADER_SIZE = 8;
@@ -45,7 +46,10 @@ export function blob(value: Uint8Array): Buffer {
   return Buffer.concat([uint64(value.length), paddedTo8(Buffer.from(value))]);
 }
 
-/** A message with its header. @param words the length in the header, for tests that send a wrong one */
+/**
+ * Builds a message with its header.
+ * @param words the length to put in the header, for tests that send a wrong one
+ */
 export function frame(type: number, body: Buffer, schema = 0, words = body.length / 8): Buffer {
   const header = Buffer.alloc(HEADER_SIZE);
   header.writeUInt32LE(words >>> 0, 0);
@@ -54,7 +58,7 @@ export function frame(type: number, body: Buffer, schema = 0, words = body.lengt
   return Buffer.concat([header, body]);
 }
 
-/** A parameter of a statement. Whole numbers are sent as INTEGER, other numbers as FLOAT. */
+/** A statement parameter. Integers are sent as INTEGER, and other numbers as FLOAT. */
 export type Parameter = null | boolean | number | bigint | string | Buffer;
 
 const typeCodes = { integer: 1, float: 2, text: 3, blob: 4, null: 5, boolean: 11 } as const;
@@ -71,7 +75,7 @@ function encodeParameter(value: Parameter): [code: number, bytes: Buffer] {
   return [typeCodes.float, bytes];
 }
 
-/** The parameters of a request. Schema 0 has the count in one byte, schema 1 in four. */
+/** Encodes a request's parameters. The count takes one byte in schema 0, and four in schema 1. */
 export function parameters(values: readonly Parameter[], schema = 0): Buffer {
   const encoded = values.map(encodeParameter);
   const count = schema === 0 ? Buffer.from([values.length]) : uint32(values.length);
@@ -82,7 +86,10 @@ export function parameters(values: readonly Parameter[], schema = 0): Buffer {
   ]);
 }
 
-/** Every request by name. The database id is always 0, since a connection has one database. */
+/**
+ * Builders for every request. The database id is always 0, since a connection has only one
+ * database.
+ */
 export const request = {
   leader: () => frame(0, uint64(0)),
   newestEntry: () => frame(0, uint64(0), 128),
@@ -113,10 +120,13 @@ export const request = {
   weight: (weight: number) => frame(19, uint64(weight)),
 } as const;
 
-/** A connection that sends any bytes, and splits the received bytes into messages. */
+/** A connection that sends arbitrary bytes, and splits the bytes that it receives into messages. */
 export class WireConnection {
   readonly socket: Socket;
-  /** Received bytes that `receive` has not returned. They are joined when a message is complete. */
+  /**
+   * Received chunks that `receive` has not returned yet. They are concatenated once a message is
+   * complete.
+   */
   #chunks: Buffer[] = [];
   #waitingBytes = 0;
   #ended = false;
@@ -183,7 +193,7 @@ export class WireConnection {
     }
   }
 
-  /** Closes the connection at once. */
+  /** Closes the connection immediately. */
   destroy(): void {
     this.socket.destroy();
   }
@@ -197,7 +207,10 @@ export class WireConnection {
     return all.subarray(0, size);
   }
 
-  /** The size of the next message with its header; undefined until the header has arrived. */
+  /**
+   * Returns the size of the next message including its header, or undefined until the header has
+   * arrived.
+   */
   #messageSize(): number | undefined {
     if (this.#waitingBytes < HEADER_SIZE) return undefined;
     const first = this.#chunks[0];

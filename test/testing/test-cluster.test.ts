@@ -15,7 +15,8 @@ t.test('a cluster for tests', async (t) => {
   const write = async () => {
     last++;
     const insert = () => database.exec('INSERT INTO n VALUES (?) ON CONFLICT DO NOTHING', [last]);
-    // The old leader may get the write before it knows that it leads no more. Then nobody knows whether the write was executed.
+    // The old leader may receive the write before it learns that it was deposed, in which case the
+    // outcome is unknown.
     await insert().catch((error) => {
       if (error.code !== 'leadershipLost') throw error;
       return insert();
@@ -45,7 +46,8 @@ t.test('a cluster for tests', async (t) => {
     t.not(next, leader);
     await write();
     cluster.heal();
-    // Without the old leader, these two are the majority that has to have the write.
+    // Kill the third server, so that the next write can commit only if the old leader has rejoined
+    // as a follower.
     await cluster.kill(cluster.servers.find((one) => one !== next && one !== leader) ?? next);
     await write();
   });

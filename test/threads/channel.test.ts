@@ -7,7 +7,7 @@ import { service } from '../../src/threads/remote.ts';
 import { VirtualClock } from '../sim/virtual-clock.ts';
 import { connectedChannels, instantChannels } from './channels.ts';
 
-/** What the other thread offers. */
+/** The service that the other thread exposes. */
 class Shop {
   readonly heard: unknown[] = [];
   made = 0;
@@ -30,7 +30,10 @@ class Shop {
     return new Promise(() => {});
   }
 
-  /** Each number takes 10 bytes of the credit. */
+  /**
+   * Yields the numbers from 1 to `upTo`. Each counts as 10 bytes against the stream's flow control
+   * window.
+   */
   async *count(upTo: number, fails = false): AsyncGenerator<Parcel<number>> {
     try {
       while (this.made < upTo) yield new Parcel(++this.made, 10);
@@ -52,7 +55,7 @@ function open([here, there]: [Channel, Channel]) {
   const shop = new Shop();
   there.serve(address, shop);
   const remote = here.remote(address);
-  /** Resolves when both threads have done all that they can. */
+  /** Resolves once both threads are idle. */
   const settled = async (): Promise<void> => {
     for (let round = 0; round < 20; round++) await remote.call('double', 0);
   };

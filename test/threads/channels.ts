@@ -4,14 +4,14 @@ import type { Clock } from '../../src/base/clock.ts';
 import { nodeClock } from '../../src/runtime/process/node-clock.ts';
 import { Channel } from '../../src/threads/channel.ts';
 
-/** Both ends of a channel over Node's message ports. */
+/** Returns both ends of a channel over Node's message ports. */
 export function connectedChannels(t: Test): [Channel, Channel] {
   const { port1, port2 } = new MessageChannel();
   t.teardown(() => port1.close());
   return [new Channel(port1, nodeClock), new Channel(port2, nodeClock)];
 }
 
-/** Both ends of a channel in which a batch arrives at the moment at which it leaves. */
+/** Returns both ends of a channel that delivers each batch synchronously. */
 export function instantChannels(clock: Clock): [Channel, Channel] {
   const receivers: ((batch: unknown) => void)[] = [];
   const endAt = (at: number): Channel =>

@@ -17,7 +17,8 @@ t.test('a copy that takes only changed pages stays equal to the database', (t) =
     let changed = new Set([1]);
     for (let step = 0; step < 60; step++) {
       const dice = random.int(0, 9);
-      // Around the ends of nodes, which have 256 entries.
+      // Occasionally pick a database size at which the page map, a tree with 256 entries per node,
+      // needs another node or level.
       if (dice === 0) pageCount = [255, 256, 257, 600, 66_000][random.int(0, 4)] ?? 1;
       else if (dice === 1) pageCount = random.int(1, 300);
       const pageOne = emptyDatabasePage();

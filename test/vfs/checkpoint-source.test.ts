@@ -19,7 +19,10 @@ interface Filed {
   readonly released: string[];
 }
 
-/** Pages in a file, from its second block on, each filled with its number. Every third one was never written. */
+/**
+ * Creates pages in a file, starting at its second block, each filled with its own number. Every
+ * third page was never written.
+ */
 function filedPages(count: number, change: Partial<PageFile> = {}): Filed {
   const memory = new BufferPool();
   const reads = { now: 0, later: 0 };
@@ -81,7 +84,7 @@ t.test('a page is read when it is used for the first time, or in the background'
 t.test('the page of a slot that was given back is not read', async (t) => {
   const { filed, first, memory, reads } = filedPages(20_000);
   const reading = filed.readAhead(always, () => setImmediate());
-  // The first part is being read after this.
+  // Yield once, so that the read of the first batch of pages is in flight.
   await Promise.resolve();
   for (let at = 0; at < 20_000; at++) if (at % 3 !== 2) memory.give(first + at);
   t.equal(memory.reservedBytes, 0);
@@ -150,7 +153,8 @@ t.test('another thread copies only pages that stay in memory', (t) => {
 
 t.test('blocks that an old version needs stay in the file until it has ended', (t) => {
   const { filed, first, memory, released } = filedPages(9);
-  // The next checkpoint has new contents for the first two pages. Somebody still reads the old one of the second.
+  // Simulate the next checkpoint, which has new content for the first two pages, while a reader
+  // still uses the second page's old content.
   const next = [memory.take(), memory.take()];
   for (const [i, slot] of next.entries()) filed.add(slot, 20 + i, 20 + i);
   memory.give(first);
@@ -206,7 +210,8 @@ t.test('other threads read while pages leave the memory and come back', async (t
   );
   await new Promise((resolve) => worker.once('message', resolve));
   const random = seededRandom(5);
-  // On a slow machine the other thread needs more turns for its reads.
+  // Run for at least 300 turns, and until the other thread has made more than 1000 reads, which
+  // takes longer on a slow machine.
   for (let turn = 0; turn < 300 || Atomics.load(stop, 1) <= 1000; turn++) {
     for (let i = 0; i < 500; i++) memory.page(first + 3 * random.int(0, 999) + random.int(0, 1));
     await setImmediate();

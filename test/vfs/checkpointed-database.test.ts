@@ -12,11 +12,18 @@ import { slotOf } from '../../src/vfs/versions/page-map.ts';
 import { publishCheckpointed } from '../../src/vfs/versions/publish-steps.ts';
 import type { Version } from '../../src/vfs/versions/version.ts';
 
-/** Whole groups of slots, a group with pages that were never written, and a short one. */
+/**
+ * This size covers all three cases for the groups in which page slots are allocated: full groups, a
+ * group with pages that were never written (`holes`), and a partial group at the end.
+ */
 const pageCount = 4 * slotsPerGroup + 300;
 const holes = new Set([7, 2 * slotsPerGroup + 512, 2 * slotsPerGroup + 513]);
 
-/** Each block of the file begins with its number. Some checksums are 0. */
+/**
+ * Returns the file block that holds a page, or 0 for a page that was never written. Each block's
+ * content begins with its block number, and the test's checksum is that number modulo 1000, so some
+ * checksums are 0.
+ */
 const blockOf = (page: number): number => (holes.has(page) ? 0 : pageCount + 10 - page);
 const markOf = (page: Uint8Array): number => Buffer.from(page).readUInt32LE();
 const checksum = (page: Uint8Array): number => markOf(page) % 1000;
@@ -38,7 +45,7 @@ const file: PageFile = {
   close: async () => {},
 };
 
-/** A database whose pages are in the file, as after a start. */
+/** Creates a database whose pages are all in the file, as after startup. */
 function started(): { database: Database; places: Uint32Array; store: PageStore } {
   const places = new Uint32Array(new SharedArrayBuffer(8 * pageCount));
   for (let page = 1; page <= pageCount; page++) {
@@ -52,7 +59,10 @@ function started(): { database: Database; places: Uint32Array; store: PageStore 
   return { database, places, store };
 }
 
-/** The mark of each of these pages, as the main thread and as an SQL thread read it. 0: it was never written. */
+/**
+ * Reads each page both as the main thread and as an SQL thread would. Returns the identifying
+ * number at the start of each page, or 0 for a page that was never written.
+ */
 function marks(database: Database, version: Version, pages: readonly number[]): number[][] {
   const { memory, nodes } = database.store;
   const thread = new SharedPages({
@@ -84,7 +94,7 @@ function change(database: Database, pages: readonly number[]): void {
   database.applyRemote(pages.map((number) => ({ number, content })));
 }
 
-/** Like `t.same`, which takes minutes to print the differences of long lists. */
+/** Like `t.same`, but without the diff, which takes minutes to print for long lists. */
 function same(t: Test, found: unknown, wanted: unknown, message = 'the lists are the same'): void {
   t.ok(isDeepStrictEqual(found, wanted), message);
 }

@@ -7,7 +7,10 @@ import { type SpillFile, TransactionSource } from '../../src/vfs/backing/transac
 import { BufferPool } from '../../src/vfs/pool/buffer-pool.ts';
 import { SharedPages } from '../../src/vfs/pool/shared-pages.ts';
 
-/** The descriptors of three files. Each page is filled with the sum of its descriptor and its block. */
+/**
+ * The file descriptors of three fake files. Reading a block yields a page in which every byte is
+ * the sum of the descriptor and the block number.
+ */
 const descriptors = { checkpoint: 50, spill: 100, log: 150 };
 const checksum = (page: Uint8Array): number => page[0] ?? 0;
 
@@ -27,7 +30,10 @@ const checkpointFile: PageFile = {
   close: async () => {},
 };
 
-/** A pool with two non-resident pages in each kind of source, in the blocks 0 and 1. */
+/**
+ * Creates a buffer pool in which each kind of backing file (checkpoint, spill file and log) holds
+ * two pages that are not in memory, in its blocks 0 and 1.
+ */
 function setUp() {
   const closed: string[] = [];
   const failed = (cause: unknown) => t.fail(`${cause}`);
@@ -69,7 +75,10 @@ function setUp() {
   return { pool, checkpoint, closed, slots };
 }
 
-/** The pool as an SQL thread reads it. @param onRead runs during each read, as the main thread may */
+/**
+ * Returns an SQL thread's view of the pool.
+ * @param onRead runs during each read, to simulate concurrent work on the main thread
+ */
 function threadOf(pool: BufferPool, onRead = () => {}): SharedPages {
   const thread = new SharedPages({
     read: (...where) => {

@@ -29,7 +29,8 @@ t.test('slabs without a page in use are given back, others stay', (t) => {
   const kept = slots.filter((_, i) => i % 2560 === 0);
   const marks = kept.map((slot, i) => slabs.page(slot).fill(i));
   for (const [i, slot] of slots.entries()) if (i % 2560 !== 0) slabs.give(slot);
-  // 16 MiB stay free.
+  // Of the 40 MiB that were allocated, the pool keeps only the slabs that are still in use and a 16
+  // MiB reserve of free memory, which together must not exceed 24 MiB.
   t.ok(slabs.reservedBytes <= 24 * 1024 * 1024, `${slabs.reservedBytes} bytes are left`);
   t.equal(slabs.livePages, kept.length);
   const again = Array.from({ length: 40 * 256 }, () => slabs.page(slabs.take()).fill(0xff));
@@ -235,7 +236,11 @@ interface Pin {
   readonly expected: Map<number, number>;
 }
 
-/** Changes a few pages of `head` and maybe its size; page `n` is filled with the mark it has in the model. */
+/**
+ * Publishes a transaction that fills about a quarter of the pages with the byte `mark`, and may
+ * resize the database. `head` is the model of the latest version, and maps each page number to its
+ * fill byte. Returns the model of the new version.
+ */
 function publishRandom(
   database: Database,
   head: Map<number, number>,

@@ -3,16 +3,19 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { seededRandom } from '../../src/base/random.ts';
 import { type PageChanges, SharedPages } from '../../src/vfs/pool/shared-pages.ts';
 
-/** What the worker reads: the pages of `filedPages`. */
+/**
+ * The worker's input: the pages to read, which `filedPages` in checkpoint-source.test.ts has
+ * created.
+ */
 export interface ReaderData {
   readonly changes: PageChanges;
   readonly first: number;
   readonly count: number;
-  /** Not 0: the worker ends. The second number is that of its reads. */
+  /** Element 0 tells the worker to exit if it is nonzero. Element 1 counts its reads. */
   readonly stop: Int32Array;
 }
 
-/** Reads random pages until it is told to stop. All words of a page are the number of its block. */
+/** Reads random pages until it is told to stop. Every word of a page equals its block number. */
 const { changes, count, first, stop } = workerData as ReaderData;
 let fromFile = 0;
 const pages = new SharedPages({
@@ -33,7 +36,8 @@ while (Atomics.load(stop, 0) === 0) {
   const at = 3 * random.int(0, count / 3 - 1) + random.int(0, 1);
   const { buffer, byteOffset } = pages.page(first + at);
   Atomics.store(stop, 1, ++reads);
-  // The page must stay as it is until the next one is asked for.
+  // Check the page repeatedly, because its content must stay unchanged until this thread requests
+  // the next page.
   const words = new Uint32Array(buffer, byteOffset, 1024);
   for (let round = 0; round < 20; round++) if (words.some((word) => word !== at + 1)) wrong++;
 }

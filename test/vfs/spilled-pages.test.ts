@@ -10,7 +10,7 @@ import { Database } from '../../src/vfs/versions/database.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { until } from '../support/until.ts';
 
-/** A store with memory for 2048 pages, of which one transaction gets 1024. */
+/** Creates a store with memory for 2048 pages, of which one transaction may use 1024. */
 function storeWith(createFile: () => SpillFile): PageStore {
   return new PageStore({ allPages: 2048 }, { createSpillFile: createFile });
 }
@@ -18,7 +18,7 @@ function storeWith(createFile: () => SpillFile): PageStore {
 const contentOf = (page: number, round: number): Uint8Array =>
   new Uint8Array(pageBytes).fill((page * 7 + round) % 251);
 
-/** Pages of one part of a transaction. */
+/** Builds the pages of one log entry of a large transaction. */
 const part = (first: number, round: number) =>
   Array.from({ length: 128 }, (_, at) => ({
     number: first + at,
@@ -67,7 +67,7 @@ t.test('parts from another server leave the memory, and their space comes back',
   database.applyPart(part(2, 3));
   database.dropParts();
   database.close();
-  // A write may still go on.
+  // Wait for the spill files to be closed, because a write to one of them may still be in flight.
   await until(
     () => closed.length === 2,
     () => 'nobody needs the pages of the second round',

@@ -2,7 +2,7 @@ import t from 'tap';
 import type { ScratchFile } from '../../src/vfs/backing/scratch-file.ts';
 import { TransactionBuffer } from '../../src/vfs/pool/transaction-buffer.ts';
 
-/** A file that forgets everything. */
+/** A file that discards all writes. */
 const file: ScratchFile = {
   descriptor: 0,
   write: () => true,
@@ -14,7 +14,8 @@ const file: ScratchFile = {
 t.test('pages lie in the spill file in the order in which they were written', (t) => {
   const buffer = new TransactionBuffer(0, () => 0);
   buffer.spillFile = file;
-  // From the second round through the slabs on, the frames were in use before.
+  // Write four times as many pages as the buffer has frames (in-memory page slots), so that frames
+  // are reused and three quarters of the pages are spilled to the file.
   const written = Array.from({ length: 4 * buffer.mostFrames }, () => buffer.take());
   const { frames, spilled } = buffer.placesOf(written);
   const blocks = written.flatMap((_, at) => (frames[at] === 0 ? [spilled?.[2 * at]] : []));

@@ -1,45 +1,59 @@
 import type { Row } from './rows.ts';
 
-/** The types of the rows of a database, by the names of its tables. */
+/** The row types of a database, keyed by table name. */
 export type AnyTables = { readonly [table: string]: Row };
 
-/** A committed transaction in the feed. Transactions that share an entry of the log may come as one. */
+/**
+ * A committed transaction in the change feed. Transactions that share a log entry may be delivered
+ * as one commit.
+ */
 export interface Commit<Tables extends object = AnyTables> {
-  /** Give it as `after` to go on behind this commit, on any server. */
+  /** Pass this as `after` to resume after this commit, on any server. */
   readonly cursor: string;
-  /** When the leader has committed it: `2026-12-26T13:00:00.000Z`. */
+  /** The time at which the leader committed it, such as `2026-12-26T13:00:00.000Z`. */
   readonly time: string;
   readonly changes: readonly Change<Tables>[];
 }
 
-/** A part of a commit, with about 256 KiB of changes at most. A single row is never split. */
+/** One part of a commit, holding up to about 256 KiB of changes. A single row is never split. */
 export interface CommitPart<Tables extends object = AnyTables> {
   /**
-   * A commit begins with this part. If the previous part had no cursor, its server was lost: discard all parts since the last cursor, because
-   * the commit starts over.
+   * Whether this is the first part of a commit. A commit's last part has a cursor. If the previous
+   * part had none, the server was lost mid-commit and the commit is being resent from the start, so
+   * discard all parts received since the last cursor.
    */
   readonly isFirst: boolean;
-  /** Only the last part of a commit has a cursor. */
+  /**
+   * The position from which to resume the feed after this commit. It is set only in the last part
+   * of a commit.
+   */
   readonly cursor: string | undefined;
   readonly time: string;
   readonly changes: readonly Change<Tables>[];
 }
 
-/** With `format: 'typed'`, a TEXT value whose bytes are not UTF-8. Store it with `CAST(? AS TEXT)`. */
+/**
+ * A TEXT value that is not valid UTF-8, returned with `format: 'typed'`. To store it, use
+ * `CAST(? AS TEXT)`.
+ */
 export interface RawText {
   readonly textBytes: Uint8Array;
 }
 
-/** Compare `op` and `table` to get the type of `old` and `new`. */
+/** A row change or schema change. Check `op` and `table` to narrow the types of `old` and `new`. */
 export type Change<Tables extends object = AnyTables> =
   { [Name in keyof Tables]: RowChange<Tables[Name], Name> }[keyof Tables] | SchemaChange;
 
 /** A row that was inserted, updated or deleted. */
 export type RowChange<T = Row, Name = string> = {
   readonly table: Name;
-  /** The columns of the primary key, or `rowid`. An update never changes them. */
+  /**
+   * The values that identify the row: its primary key columns, or `rowid` if the table has no
+   * primary key or the key contains a NULL. An `update` never changes them, because a change of key
+   * is reported as a delete and an insert.
+   */
   readonly key: Row;
-  /** Of a table whose primary key is not its rowid. */
+  /** The row's rowid. Present if the row has a rowid that is not its `key`. */
   readonly rowid?: number | bigint;
 } & (
   | { readonly op: 'insert'; readonly old?: undefined; readonly new: T }
@@ -47,23 +61,32 @@ export type RowChange<T = Row, Name = string> = {
   | { readonly op: 'delete'; readonly old: T; readonly new?: undefined }
 );
 
-/** A change of the schema, or the end of the database. */
+/** A schema change, or the dropping of the database. */
 export interface SchemaChange {
   readonly op: 'create' | 'alter' | 'drop';
   readonly type: 'table' | 'index' | 'view' | 'trigger' | 'database';
   readonly name: string;
-  /** The table that the object is, or belongs to. */
+  /** The table that the object belongs to. For a table, this is its own name. */
   readonly table?: string;
-  /** The CREATE statement: the new one, or the last one of a dropped object. */
+  /**
+   * The object's CREATE statement after the change. For a dropped object, this is the statement
+   * that it had before the drop.
+   */
   readonly sql?: string;
-  /** The virtual table whose data this table holds. */
+  /**
+   * If the object is a shadow table (an ordinary table in which a virtual table, such as FTS5,
+   * stores its data), the name of that virtual table.
+   */
   readonly shadowOf?: string;
-  /** The ALTER TABLE statements that apply an `alter` to a copy in SQLite. Commits that release 0.2.0 has recorded lack them. */
+  /**
+   * The ALTER TABLE statements that reproduce an `alter` change on a SQLite copy of the database.
+   * Absent in commits recorded by release 0.2.0.
+   */
   readonly statements?: readonly string[];
   readonly oldName?: string;
-  /** The new names by the old ones. */
+  /** Maps old column names to new ones. */
   readonly renamedColumns?: { readonly [old: string]: string };
-  /** With the values that existing rows have in them. */
+  /** The added columns, each with the value that it has in existing rows. */
   readonly addedColumns?: Row;
   readonly droppedColumns?: readonly string[];
 }

@@ -2,55 +2,55 @@ import type { DatabaseConnection } from './database-connection.ts';
 import { type Deadline, untilAborted } from './deadline.ts';
 import { ClientError } from './errors.ts';
 
-/** Opens a connection with the database. */
+/** Connects to a server and opens the database. */
 export type OpenConnection = (signal: AbortSignal | undefined) => Promise<DatabaseConnection>;
 
 /**
- * Connections with the database open. Each call has a connection for itself while it runs. Calls that wait for a
- * connection get one in the order in which they came. A closed connection is replaced when a call needs it.
+ * A pool of connections to one database. Each call has exclusive use of a connection while it runs,
+ * and waiting calls are served in FIFO order. Closed connections are replaced on demand.
  */
 export class ConnectionPool {
-  /** Called when a call gets a connection. */
+  /** Called whenever a connection is acquired. */
   onUse: () => void = () => {};
   readonly #openConnection: OpenConnection;
   readonly #limit: number;
   readonly #idle: DatabaseConnection[] = [];
   readonly #inUse = new Set<DatabaseConnection>();
-  /** Calls that wait for `release`. */
+  /** The calls that are waiting for a connection to be released. */
   readonly #waiting: (() => void)[] = [];
   #opening = 0;
   #closed = false;
 
-  /** @param limit how many connections there may be at the same time */
+  /** @param limit the maximum number of open connections */
   constructor(openConnection: OpenConnection, limit: number) {
     this.#openConnection = openConnection;
     this.#limit = limit;
   }
 
-  /** A call runs on one of the connections. */
+  /** Whether any connection is in use. */
   get isBusy(): boolean {
     return this.#inUse.size > 0;
   }
 
-  /** The longest time that a call waits for an answer by now. */
+  /** The longest time for which any call has been waiting for a response. */
   get silentMs(): number {
     return Math.max(0, ...[...this.#inUse].map(({ silentMs }) => silentMs));
   }
 
-  /** The servers that have left a call without an answer for at least `ms`. */
+  /** Returns the servers on which a call has been waiting for a response for at least `ms`. */
   silentServers(ms: number): string[] {
     const silent = [...this.#inUse].filter(({ silentMs }) => silentMs >= ms);
     return [...new Set(silent.map(({ address }) => address))];
   }
 
-  /** Closes all connections to a server that hangs. */
+  /** Closes all connections to an unresponsive server. */
   closeAllTo(address: string): void {
     for (const connection of [...this.#idle, ...this.#inUse]) {
       if (connection.address === address) connection.giveUp('it does not answer');
     }
   }
 
-  /** Closes all connections to other servers than this one, which leads. */
+  /** Closes all connections to servers other than `leader`. */
   closeOthers(leader: string): void {
     for (const connection of [...this.#idle, ...this.#inUse]) {
       if (connection.address !== leader)
@@ -58,7 +58,7 @@ export class ConnectionPool {
     }
   }
 
-  /** Returns a connection that only the caller uses until it calls `release`. */
+  /** Returns a connection for the caller's exclusive use until it calls `release`. */
   async acquire(deadline: Deadline | undefined): Promise<DatabaseConnection> {
     for (;;) {
       const connection = this.#takeIdle();
@@ -69,8 +69,10 @@ export class ConnectionPool {
   }
 
   /**
-   * Like `acquire`, but the connection is always a new one. Close it before `release`.
-   * @param keepsIdle no idle connection is closed to make room, because it has a session that must go on
+   * Like `acquire`, but always opens a new connection. The caller must close that connection before
+   * calling `release`.
+   * @param keepsIdle if false, an idle connection is closed to make room in the pool. Pass true if
+   * idle connections hold session state, such as temporary tables, that must survive
    */
   async acquireNew(
     deadline: Deadline | undefined,
@@ -86,8 +88,9 @@ export class ConnectionPool {
   }
 
   /**
-   * Gives a connection back.
-   * @param leaderGone the server does not lead any more: closes this connection, and the idle ones, which go to the same server
+   * Returns a connection to the pool.
+   * @param leaderGone whether the connection's server has lost leadership. If so, this connection
+   * is closed, and so are all idle connections, since they are connected to the same server
    */
   release(connection: DatabaseConnection, leaderGone = false): void {
     this.#inUse.delete(connection);
@@ -100,7 +103,7 @@ export class ConnectionPool {
     this.#waiting.shift()?.();
   }
 
-  /** Closes all connections, also those in use. */
+  /** Closes all connections, including those in use. */
   close(): void {
     this.#closed = true;
     for (const connection of [...this.#idle.splice(0), ...this.#inUse]) connection.close();
@@ -147,7 +150,7 @@ export class ConnectionPool {
       await untilAborted(released, deadline);
     } catch (error) {
       const at = this.#waiting.indexOf(wake);
-      // This call was woken and aborted at the same time: wake the next one in its place.
+      // This call was aborted just as it was woken, so pass the wakeup on to the next waiter.
       if (at < 0) this.#waiting.shift()?.();
       else this.#waiting.splice(at, 1);
       throw error;

@@ -4,7 +4,7 @@ import { readTlsFiles } from './tls.ts';
 
 const FORM = 'dqlite://HOST:PORT,HOST:PORT/DATABASE';
 
-/** The options that a URL can have behind `?`. */
+/** The parsers for the options that a URL's query string may set. */
 const readers: {
   readonly [Name in keyof ConnectOptions]?: (text: string) => ConnectOptions[Name] | undefined;
 } = {
@@ -20,11 +20,13 @@ const readers: {
 };
 
 /**
- * Reads a URL such as `dqlite://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?tls=DIRECTORY`. `options` take precedence.
- * @throws ClientError `misuse` that says what is wrong
+ * Parses a URL such as
+ * `dqlite://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE?tls=DIRECTORY`. `options` take precedence
+ * over the URL.
+ * @throws ClientError `misuse` if the URL is invalid
  */
 export function toOptions(url: string, options: Partial<ConnectOptions>): ConnectOptions {
-  // The class URL knows no lists of hosts.
+  // The built-in `URL` class cannot parse a list of hosts.
   const match = /^dqlite:\/\/(?:([^@/?]*)@)?([^/?]+)\/([^/?]+)(?:\?(.*))?$/.exec(url);
   if (match === null) throw new ClientError('misuse', `a URL of a database has the form ${FORM}`);
   const [, login, hosts = '', database = '', query = ''] = match;
@@ -60,10 +62,13 @@ function positive(text: string): number | undefined {
   return value > 0 ? value : undefined;
 }
 
-/** Reads the files that `dqlited cert` makes. A client with a password needs only the first. */
+/**
+ * Reads the files that `dqlited cert` creates. A client that logs in with a password needs only
+ * `ca.crt`.
+ */
 function credentialsIn(directory: string): TlsOptions {
   const { existsSync } = process.getBuiltinModule('node:fs');
-  // The program may change its working directory before the files are read again.
+  // Use absolute paths, because the working directory may change before the files are reloaded.
   const pathOf = (name: string): string =>
     process.getBuiltinModule('node:path').resolve(directory, name);
   const own = { cert: pathOf('tls.crt'), key: pathOf('tls.key') };

@@ -10,35 +10,47 @@ import { Alarm, deadlineOf, errorOfSignal, type Limit, timeoutError } from './de
 import { ClientError } from './errors.ts';
 import { connectionError, type Dial, openSocket, type Receive } from './socket.ts';
 
-/** The first word that a client sends: version 1 of the protocol (docs/wire-protocol.md, "Connections"). */
+/**
+ * The first word that a client sends, which selects protocol version 1 (docs/wire-protocol.md,
+ * "Connections").
+ */
 export const handshakeWord: Buffer = Buffer.from([1, 0, 0, 0, 0, 0, 0, 0]);
 
-/** The longest answer that a client accepts. It has room for SQLite's longest value, which is 1 000 000 000 bytes. */
+/**
+ * The maximum response size. It leaves room for SQLite's largest value, which is 1,000,000,000
+ * bytes.
+ */
 const MAX_RESPONSE_BYTES = 1024 ** 3 + 4096;
-/** When nobody waits for an answer and more bytes than this have arrived, the socket pauses until the next call of `receive`. */
+/**
+ * The read-ahead limit. If more than this many bytes are buffered and no call is waiting, the
+ * socket is paused until the next `receive`. Pausing it applies backpressure to the server.
+ */
 const READ_AHEAD_BYTES = 256 * 1024;
 
-/** A call that waits for an answer. */
+/** A call that is waiting for a response. */
 interface Receiver {
   readonly resolve: (response: Response) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /**
- * A network connection to one server: sends requests, and returns the answers in the same order. `DatabaseConnection` runs SQL
- * on it. The connection closes when the network fails, or when the server sends something that is not an answer.
+ * A network connection to one server, which sends requests and returns their responses in order.
+ * `DatabaseConnection` runs SQL on top of it. The connection closes on a network error or a
+ * malformed response.
  */
 export class Connection {
   readonly address: string;
   readonly #socket: Socket;
   readonly #framer: Framer;
   readonly #writer = new Writer();
-  /** Requests without an answer. */
+  /** The number of requests in flight. */
   #unanswered = 0;
   #failure: ClientError | undefined;
-  /** The calls that wait, in the order of their requests. Only a shared connection has several. */
+  /** The waiting calls, in request order. Only a shared connection has more than one. */
   #receivers: Receiver[] = [];
-  /** When the first of them has begun to wait. */
+  /**
+   * The time (`performance.now()`) at which the most recent call started to wait for a response.
+   */
   #waitingSince = 0;
   #isShared = false;
   #isPaused = false;
@@ -47,7 +59,7 @@ export class Connection {
   /**
    * Connects to the server at `address`.
    * @param dial see `openSocket`
-   * @param maxResponseBytes a longer answer closes the connection
+   * @param maxResponseBytes a larger response closes the connection
    */
   static async open(
     address: string,
@@ -55,7 +67,9 @@ export class Connection {
     dial?: Dial,
     maxResponseBytes = MAX_RESPONSE_BYTES,
   ): Promise<Connection> {
-    // The server sends nothing before the first request.
+    // The real callback for received data needs the `Connection`, which does not exist yet, so
+    // start with a no-op. No data is lost, because the server sends nothing before the first
+    // request.
     let receive: Receive = () => {};
     const socket = await openSocket(address, signal, dial, (bytes) => receive(bytes));
     const connection = new Connection(address, socket, maxResponseBytes);
@@ -70,7 +84,7 @@ export class Connection {
     }
   }
 
-  /** @param socket whose bytes `#received` gets */
+  /** @param socket a socket whose data the caller forwards to `#received` */
   private constructor(address: string, socket: Socket, maxResponseBytes: number) {
     this.address = address;
     this.#framer = new Framer(maxResponseBytes);
@@ -84,14 +98,15 @@ export class Connection {
     return this.#failure !== undefined;
   }
 
-  /** How long a call waits for an answer by now. */
+  /** How long the connection has been waiting for a response, or 0 if no call is waiting. */
   get silentMs(): number {
     return this.#receivers.length === 0 ? 0 : performance.now() - this.#waitingSince;
   }
 
   /**
-   * From now on many calls use the connection at the same time, and their requests leave together. Each request must have one answer: the
-   * connection closes when an answer has several parts.
+   * Enables pipelining: calls may use the connection concurrently, and their requests are written
+   * together. Each request must have exactly one response. A multi-part response closes the
+   * connection.
    */
   share(): void {
     this.#isShared = true;
@@ -112,7 +127,10 @@ export class Connection {
     if (this.#failure === undefined) this.#socket.write(this.#writer.takeBytes());
   }
 
-  /** Waits for the next answer, which may be a FAILURE. Only one call may wait at a time, unless the connection is shared. */
+  /**
+   * Waits for the next response, which may be a FAILURE. Only one call may wait at a time, unless
+   * the connection is shared.
+   */
   async receive(limit?: Limit): Promise<Response> {
     const response = this.#receivers.length === 0 ? this.#next() : undefined;
     if (response !== undefined) return response;
@@ -132,7 +150,10 @@ export class Connection {
     return answer.finally(() => caller.removeEventListener('abort', abort));
   }
 
-  /** Sends a request that has one answer, and returns this answer. @throws as `expect` does */
+  /**
+   * Sends a request and returns its single response.
+   * @throws the same errors as `expect`
+   */
   async ask<K extends Response['kind']>(
     request: Request,
     kind: K,
@@ -143,14 +164,16 @@ export class Connection {
   }
 
   /**
-   * Checks that an answer has the expected kind.
-   * @throws ClientError with the code of a FAILURE, or `protocol` for another kind, which also closes the connection
+   * Checks that a response is of the expected kind.
+   * @throws ClientError with the server's code for a FAILURE, or `protocol` for any other kind,
+   * which also closes the connection
    */
   expect<K extends Response['kind']>(response: Response, kind: K): ResponseOf<K> {
     if (response.kind === kind) return response as ResponseOf<K>;
     if (response.kind === 'failure' || response.kind === 'locatedFailure') {
       const error = ClientError.ofFailure(response.code, response.message);
-      // Node.js shows ten lines of a stack. The caller wants to see his own code there.
+      // Node.js records only ten stack frames, so omit the client's internal frames to leave room
+      // for the application's.
       Error.captureStackTrace(error, this.expect);
       throw error;
     }
@@ -174,9 +197,11 @@ export class Connection {
     this.#socket.pause();
   }
 
-  /** Gives the answers that have arrived to the calls that wait for them. */
+  /** Delivers buffered responses to the waiting calls. */
   #deliver(): void {
-    // `#next` may close the connection, and a call whose answer is there must get it nevertheless.
+    // Remove the waiting call from the queue before reading its response. `#next` may close the
+    // connection, which rejects every call still in the queue, but this call must get the response
+    // that has already arrived.
     for (let receiver = this.#receivers.shift(); receiver; receiver = this.#receivers.shift()) {
       try {
         const response = this.#next();
@@ -194,7 +219,7 @@ export class Connection {
     this.#socket.resume();
   }
 
-  /** The calls that wait for an answer fail. A later call may still get the answer. */
+  /** Rejects all waiting calls. Their responses remain available to a later `receive`. */
   #rejectAll(error: unknown): void {
     for (const receiver of this.#receivers.splice(0)) receiver.reject(error);
   }
@@ -214,10 +239,15 @@ export class Connection {
     }
   }
 
-  /** The server has answered before it got the whole request. It does not read the rest, and closes the connection. */
+  /**
+   * Returns true if the server rejected a request before it was fully sent. The server then closes
+   * the connection without reading the rest.
+   */
   #isEarlyRefusal(response: Response): boolean {
     if (response.kind !== 'failure' || this.#unanswered > 0) return false;
-    // A TLS socket may still count bytes as unsent when their answer has arrived.
+    // On a plain socket, unsent bytes prove that the server responded before it had the whole
+    // request. A TLS socket may report bytes as unsent even after the server has read them and
+    // responded, so with TLS, check for the "message too large" error instead.
     return 'encrypted' in this.#socket
       ? response.message.startsWith(errorTable.messageTooLarge.message)
       : this.#socket.writableLength > 0;

@@ -4,7 +4,10 @@ import { declaredValueOf } from './declared-types.ts';
 import { ClientError } from './errors.ts';
 import type { ColumnValue, Parameter, Reading, Result } from './values.ts';
 
-/** Converts a parameter for the protocol. @throws ClientError `misuse` when a statement cannot have this parameter */
+/**
+ * Converts a parameter to a wire value.
+ * @throws ClientError `misuse` if the value cannot be used as a parameter
+ */
 export function toWire(parameter: Parameter): Value {
   if (parameter === null || parameter === undefined) return { type: 'null' };
   if (typeof parameter === 'string') {
@@ -28,11 +31,14 @@ export function toWire(parameter: Parameter): Value {
 }
 
 /**
- * Converts a value of the protocol. A server that does not know `openFlag.plainValues` converts values to the declared type of
- * the column: it sends NULL in a BOOLEAN column as 0, and NULL in a DATE column as an empty text.
+ * Converts a wire value to a JavaScript value. A server that does not support
+ * `openFlag.plainValues` coerces values to the column's declared type: it sends NULL as 0 in a
+ * BOOLEAN column, and as an empty string in a DATE column.
  */
 export function fromWire(value: Value, { declaredTypes, integers }: Reading): ColumnValue {
-  // The type `ColumnValue` has no Date and no boolean, because programs without this option would have to check for them.
+  // With `declaredTypes`, the result may be a Date or a boolean, which needs a cast. `ColumnValue`
+  // deliberately omits those two types, so that programs that don't use the option need not check
+  // for them.
   const declared = declaredTypes ? declaredValueOf(value) : undefined;
   if (declared !== undefined) return declared as unknown as ColumnValue;
   switch (value.type) {
@@ -52,7 +58,7 @@ export function fromWire(value: Value, { declaredTypes, integers }: Reading): Co
   }
 }
 
-/** Converts the answer of a server into a `Result`. */
+/** Converts a server's response to a `Result`. */
 export function resultOf(
   result: { readonly lastInsertId: bigint; readonly rowsAffected: bigint },
   { integers }: Reading,
@@ -65,7 +71,10 @@ export function resultOf(
   };
 }
 
-/** Refuses a text with a NUL character, because the protocol ends a text there. @throws ClientError `misuse` */
+/**
+ * Rejects a string that contains NUL, because the protocol's strings are NUL-terminated.
+ * @throws ClientError `misuse`
+ */
 export function refuseNul(text: string | Uint8Array): void {
   const isWhole = typeof text === 'string' ? !text.includes('\0') : firstZero(text) < 0;
   if (isWhole) return;
@@ -84,7 +93,10 @@ function isSafe(value: bigint): boolean {
   return value >= BigInt(Number.MIN_SAFE_INTEGER) && value <= BigInt(Number.MAX_SAFE_INTEGER);
 }
 
-/** The format of the Go clients, so that each client can read the dates of the other: `2006-01-02 15:04:05.123+00:00`. */
+/**
+ * Formats a date as the Go clients do (`2006-01-02 15:04:05.123+00:00`), so that each client can
+ * read the other's dates.
+ */
 function isoText(date: Date): string {
   if (Number.isNaN(date.getTime())) throw new ClientError('misuse', 'an invalid date');
   return date.toISOString().replace('T', ' ').replace('Z', '+00:00');

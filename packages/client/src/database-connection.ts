@@ -16,11 +16,11 @@ import { batchesOf, type FirstRows, type RowBatch, whenEnded } from './first-row
 import type { BoundSql } from './parameters.ts';
 import { notExecuted } from './repeating.ts';
 
-/** When the server does not confirm an interrupt in this time, the connection closes. */
+/** The connection is closed if the server does not acknowledge an interrupt within this time. */
 const INTERRUPT_GRACE_MS = 5000;
-/** The code with which servers refuse a request that they do not know. */
+/** The code with which servers reject an unsupported request. */
 const SQLITE_ERROR = 1;
-/** How many compiled statements a connection keeps. */
+/** The size of each connection's prepared statement cache. */
 const KEPT_STATEMENTS = 64;
 
 interface SentSql extends BoundSql {
@@ -28,27 +28,37 @@ interface SentSql extends BoundSql {
 }
 
 export interface OpenOptions {
-  /** The connection only reads, and its server may follow. What was written in `maxStalenessMs` before a query may be missing. */
+  /**
+   * If set, the connection is read-only, and may therefore be to a follower. A query on it may miss
+   * writes made in the last `maxStalenessMs` milliseconds.
+   */
   readonly reads?: { readonly maxStalenessMs: number };
-  /** Values of columns that are declared as dates or booleans have these types of the protocol. */
+  /**
+   * If true, values in columns declared as dates or booleans are returned with the protocol's date
+   * and boolean types, rather than as the integers or text that SQLite stores.
+   */
   readonly declaredTypes?: boolean;
-  /** A text that contains NUL arrives as a text instead of a blob, if the server supports that. */
+  /** Returns strings that contain NUL as strings rather than blobs, if the server supports it. */
   readonly textsWithNul?: boolean;
 }
 
 /**
- * A connection on which one database is open. Runs one request at a time, with values as the protocol has them. When a signal
- * ends a request, the server is asked to stop the statement; if it stops in time, the connection can be used again.
+ * A connection with one open database. It runs one request at a time and works with wire values.
+ * When a request is aborted, it asks the server to interrupt the statement, and remains usable if
+ * the server does so in time.
  */
 export class DatabaseConnection {
   readonly #connection: Connection;
   readonly #hasDeclaredTypes: boolean;
-  /** The ids of compiled statements, by SQL text. The statement that was used last is at the end. */
+  /** An LRU cache of prepared statement ids, keyed by SQL text. The most recently used is last. */
   readonly #statements = new Map<string, number>();
   #busy = false;
   #isShared = false;
 
-  /** Opens a database. The first write creates it. Closes the connection when this fails. */
+  /**
+   * Opens a database on the connection. If the database doesn't exist, the first write creates it.
+   * Closes the connection on failure.
+   */
   static async open(
     connection: Connection,
     database: string,
@@ -78,8 +88,9 @@ export class DatabaseConnection {
   }
 
   /**
-   * From now on several queries can run at the same time. They can have no limit, and no more than one batch of rows: otherwise the
-   * connection closes.
+   * Allows concurrent, pipelined queries on this connection. They must have no deadline or abort
+   * signal. Each query's result must also fit in a single batch of rows: a longer result closes the
+   * connection.
    */
   share(): this {
     this.#isShared = true;
@@ -92,29 +103,31 @@ export class DatabaseConnection {
     return this.#connection.address;
   }
 
-  /** How long a call waits for an answer by now. */
+  /** How long the connection has been waiting for a response, or 0 if no call is waiting. */
   get silentMs(): number {
     return this.#connection.silentMs;
   }
 
-  /** Closes the connection. Calls fail as when the network has failed. */
+  /** Closes the connection, failing its calls as a network error would. */
   giveUp(reason: string): void {
     this.#connection.giveUp(reason);
   }
 
-  /** False when the connection is closed. */
+  /** False once the connection is closed. */
   get usable(): boolean {
     return !this.#connection.closed;
   }
 
-  /** Runs all statements of `sql`. No statement may return rows. */
+  /** Runs all statements in `sql`, none of which may return rows. */
   exec(sql: SqlText, values: readonly Value[], limit?: Limit): Promise<ResponseOf<'result'>> {
     return this.#single(sqlRequest('execSql', sql, values), 'result', limit);
   }
 
   /**
-   * Runs the statements of `sql`, which must have two or more. The answer says how far they have come: an error or the time may have
-   * stopped them. Undefined: a C server has refused the request, and nothing was executed.
+   * Runs the statements in `sql`, of which there must be at least two. The response reports how
+   * many were executed, since an error or the server's time limit may stop them early. Returns
+   * undefined if the server does not support this request, as is the case with C dqlite. Nothing
+   * has been executed then.
    */
   async script(
     sql: Uint8Array,
@@ -128,17 +141,20 @@ export class DatabaseConnection {
     }
   }
 
-  /** Runs the only statement of `sql`. The server stops it when the caller leaves the loop over the batches. */
+  /**
+   * Runs the single statement in `sql` and yields its rows in batches. Leaving the loop early
+   * interrupts the statement.
+   */
   query(sql: SqlText, values: readonly Value[], limit?: Limit): AsyncGenerator<RowBatch> {
     return batchesOf(() => this.read(sql, values, limit));
   }
 
-  /** Like `query`, but returns the first rows as soon as they are there. */
+  /** Like `query`, but resolves as soon as the first batch arrives. */
   read(sql: SqlText, values: readonly Value[], limit?: Limit): Promise<FirstRows> {
     return this.#firstRows(sqlRequest('querySql', sql, values), sql, limit);
   }
 
-  /** Like `exec`, for one statement. The server keeps the compiled statement for the next call. */
+  /** Like `exec` for a single statement, which stays prepared on the server for later calls. */
   async execPrepared(
     sql: string,
     values: readonly Value[],
@@ -148,23 +164,26 @@ export class DatabaseConnection {
     return this.#single(preparedRequest('exec', statement, values), 'result', limit, sql);
   }
 
-  /** Like `read`. The server keeps the compiled statement for the next call. */
+  /** Like `read`, but the statement stays prepared on the server for later calls. */
   async readPrepared(sql: string, values: readonly Value[], limit?: Limit): Promise<FirstRows> {
     const statement = this.#kept(sql) ?? (await this.#compile(sql, limit));
     return this.#firstRows(preparedRequest('query', statement, values), sql, limit);
   }
 
-  /** `exec` or `execPrepared`, as the call asks. */
+  /** Dispatches to `exec` or `execPrepared`. */
   execCall({ isPrepared, sql, values }: SentSql, limit: Limit): Promise<ResponseOf<'result'>> {
     return isPrepared ? this.execPrepared(sql, values, limit) : this.exec(sql, values, limit);
   }
 
-  /** `read` or `readPrepared`, as the call asks. */
+  /** Dispatches to `read` or `readPrepared`. */
   readCall({ isPrepared, sql, values }: SentSql, limit: Limit): Promise<FirstRows> {
     return isPrepared ? this.readPrepared(sql, values, limit) : this.read(sql, values, limit);
   }
 
-  /** The id of a compiled statement. Undefined: it has to be compiled. */
+  /**
+   * Returns the id of a cached statement and marks it as recently used. Returns undefined on a
+   * cache miss.
+   */
   #kept(sql: string): number | undefined {
     const statement = this.#statements.get(sql);
     if (statement === undefined) return undefined;
@@ -174,8 +193,8 @@ export class DatabaseConnection {
   }
 
   /**
-   * Compiles a statement and returns its id. When too many are kept, the one that was not used for the longest time is removed. An error
-   * here means that the statement was not executed.
+   * Prepares and caches a statement, and returns its id. Evicts the least recently used statement
+   * if the cache is full. An error here means that the statement was not executed.
    */
   async #compile(sql: string, limit: Limit): Promise<number> {
     try {
@@ -198,7 +217,7 @@ export class DatabaseConnection {
     this.#connection.close();
   }
 
-  /** Sends a request that has one answer. */
+  /** Sends a request and returns its single response. */
   async #single<K extends Response['kind']>(
     request: Request,
     kind: K,
@@ -219,7 +238,7 @@ export class DatabaseConnection {
     }
   }
 
-  /** Sends a query, whose answers are batches of rows. */
+  /** Sends a query and waits for its first batch of rows. */
   async #firstRows(request: Request, sql: SqlText, limit: Limit): Promise<FirstRows> {
     checkLimit(limit);
     const observed = observe(this.address, request, typeof sql === 'string' ? sql : undefined);
@@ -257,15 +276,16 @@ export class DatabaseConnection {
     try {
       this.#connection.send(request);
     } catch (error) {
-      // The connection was closed before: the request was not sent.
+      // The connection was already closed, so the request was not sent.
       throw notExecuted(error);
     }
     this.#busy = true;
   }
 
   /**
-   * Waits for the next answer. At the limit it interrupts the statement. The statement may have ended before the interrupt: then its
-   * result is returned, so that the caller knows that the write was executed.
+   * Waits for the next response, and interrupts the statement on timeout or abort. If the statement
+   * completes before the interrupt takes effect, its result is returned, so the caller knows that
+   * the write was executed.
    */
   async #receive(limit: Limit): Promise<Response> {
     try {
@@ -278,7 +298,10 @@ export class DatabaseConnection {
     }
   }
 
-  /** Stops the running statement. Returns the last answer before the answer to the interrupt, if there was one. */
+  /**
+   * Interrupts the running statement. Returns the last response, if any, that preceded the
+   * acknowledgement.
+   */
   async #interrupt(): Promise<Response | undefined> {
     const grace = Deadline.of({ timeoutMs: INTERRUPT_GRACE_MS });
     let last: Response | undefined;
@@ -296,7 +319,10 @@ export class DatabaseConnection {
   }
 }
 
-/** A short write would finish before the interrupt arrives, so a call that is over must not send it. */
+/**
+ * Throws if the call has already timed out or been aborted. Such a call must not send its request,
+ * because a short write would complete before it could be interrupted.
+ */
 function checkLimit(limit: Limit): void {
   const deadline = deadlineOf(limit);
   if (deadline?.hasPassed !== true) return;

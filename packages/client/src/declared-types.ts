@@ -4,7 +4,10 @@ import type { RowBatch } from './first-rows.ts';
 
 const dateTypes = ['DATE', 'DATETIME', 'TIMESTAMP'];
 
-/** Gives values the types that a C server sends for their declared types. But NULL stays NULL, which a C server cannot tell. */
+/**
+ * Converts values to the wire types that C dqlite would send for their declared column types.
+ * Unlike C dqlite, this preserves NULL.
+ */
 export function withDeclaredTypes({
   columns,
   done,
@@ -18,7 +21,10 @@ export function withDeclaredTypes({
   };
 }
 
-/** @param declaredType in capitals */
+/**
+ * Gives a value the date or boolean wire type that its column's declared type calls for, if any.
+ * @param declaredType the column's declared type, in upper case
+ */
 export function asDeclared(value: Value, declaredType: string): Value {
   if (value.type === 'integer' && declaredType === 'BOOLEAN') return { ...value, type: 'boolean' };
   if (!dateTypes.includes(declaredType)) return value;
@@ -26,7 +32,10 @@ export function asDeclared(value: Value, declaredType: string): Value {
   return value.type === 'text' && value.value !== '' ? { ...value, type: 'iso8601' } : value;
 }
 
-/** Undefined: the value is neither a boolean nor a valid date. */
+/**
+ * Converts a value to a boolean or Date. Returns undefined if it is neither a boolean nor a valid
+ * date.
+ */
 export function declaredValueOf(value: Value): Date | boolean | undefined {
   if (value.type === 'boolean') return value.value !== 0n;
   if (value.type === 'unixTime') return valid(new Date(Number(value.value) * 1000));
@@ -35,7 +44,7 @@ export function declaredValueOf(value: Value): Date | boolean | undefined {
 
 const isoDate = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)?(Z|[+-]\d\d:\d\d)?)?$/;
 
-/** A time of SQLite without a zone is in UTC. */
+/** Parses a timestamp. As in SQLite, one without a time zone is in UTC. */
 function dateOf(text: string): Date | undefined {
   const [, day, time = '00:00', zone = 'Z'] = isoDate.exec(text) ?? [];
   return day === undefined ? undefined : valid(new Date(`${day}T${time}${zone}`));

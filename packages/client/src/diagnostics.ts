@@ -1,20 +1,23 @@
 import { channel } from 'node:diagnostics_channel';
 import type { Request } from '../../../src/protocol/requests.ts';
 
-/** What the channel `dqlited:request` of `node:diagnostics_channel` tells about each request that has ended. */
+/**
+ * The message published for each completed request on the `dqlited:request` channel of
+ * `node:diagnostics_channel`.
+ */
 export interface RequestMessage {
-  /** Without the values of its parameters. Undefined for requests without SQL. */
+  /** The SQL text, without parameter values. Undefined for requests that have no SQL. */
   readonly sql: string | undefined;
   readonly server: string;
   readonly durationMs: number;
-  /** Undefined when the request has succeeded. */
+  /** Undefined if the request succeeded. */
   readonly error: unknown;
 }
 
 const requests = channel('dqlited:request');
 
 /**
- * Begins to watch a request. Undefined when nobody listens, which costs nothing.
+ * Starts tracing a request. Returns undefined, at no cost, if the channel has no subscribers.
  * @internal
  */
 export function observe(server: string, request: Request, text?: string) {

@@ -1,36 +1,45 @@
-/** The reason of a failure. Programs should compare this code, and not the message. */
+/** The cause of a failure. Programs should check this code rather than the message. */
 export type ClientErrorCode =
-  /** The server does not lead, or does not lead any more. The request was not executed. */
+  /** The server is not, or is no longer, the leader. The request was not executed. */
   | 'notLeader'
-  /** The server has lost the leadership while it worked on the request. The request may have been executed. */
+  /**
+   * The server lost leadership while it was processing the request. The request may have been
+   * executed.
+   */
   | 'leadershipLost'
-  /** Other writers have kept the database locked for longer than the server waits. The request was not executed. */
+  /**
+   * Other writers held the database lock for longer than the server's busy timeout. The request was
+   * not executed.
+   */
   | 'busy'
-  /** SQLite or the server has refused the request. `wire` and the message tell the reason. */
+  /** SQLite or the server rejected the request. See `wire` and the message for the reason. */
   | 'refused'
-  /** There was no connection, or it was lost. */
+  /** The connection could not be established or was lost. */
   | 'connection'
   /** No leader was found before the deadline. */
   | 'noLeader'
-  /** The call has reached its deadline. */
+  /** The call timed out. */
   | 'timeout'
   /** The caller's signal was aborted. */
   | 'aborted'
-  /** The program has used the client in a wrong way, or has closed it. */
+  /** The client was used incorrectly, or after it was closed. */
   | 'misuse'
-  /** The server has sent something that is not part of the protocol. */
+  /** The server violated the protocol. */
   | 'protocol';
 
 /**
- * The error that every failed call throws. It has the class that belongs to its code, so programs can compare `code`, or write
- * `error instanceof BusyError`.
+ * The error thrown by every failed call. Each code maps to a subclass, so programs can either check
+ * `code` or write `error instanceof BusyError`.
  */
 export class ClientError extends Error {
   override readonly name: string = 'ClientError';
   readonly code: ClientErrorCode;
-  /** The code that the server has sent, if it has sent one: an extended result code of SQLite, or a code of docs/errors.md. */
+  /**
+   * The server's error code, if it sent one: either an extended SQLite result code or a code from
+   * docs/errors.md.
+   */
   readonly wire: number | undefined;
-  /** True when the request was certainly not executed and another attempt may succeed. */
+  /** True if the request was definitely not executed and a retry may succeed. */
   readonly retryable: boolean;
 
   constructor(
@@ -42,11 +51,11 @@ export class ClientError extends Error {
     this.code = code;
     this.wire = details.wire;
     this.retryable = details.retryable ?? (code === 'notLeader' || code === 'noLeader');
-    // biome-ignore lint/correctness/noConstructorReturn: the code decides about the class
+    // biome-ignore lint/correctness/noConstructorReturn: the error code selects the subclass
     if (new.target === ClientError) return new classes[code](code, message, details);
   }
 
-  /** The error for a FAILURE of the server with this code. */
+  /** Creates the error for a FAILURE response. */
   static ofFailure(wire: number, message: string): ClientError {
     const code = codeOfFailure(wire);
     const retryable = code === 'notLeader' || code === 'busy';
@@ -54,20 +63,26 @@ export class ClientError extends Error {
   }
 }
 
-/** SQLite or the server has refused the request: see `wire`. */
+/** SQLite or the server rejected the request. See `wire` for the reason. */
 export class SqlError extends ClientError {
   override readonly name: string = 'SqlError';
 
-  /** Whether a constraint was violated, for example UNIQUE. `wire` tells which kind: 2067 is UNIQUE, 1555 PRIMARY KEY. */
+  /**
+   * Whether a constraint was violated. `wire` identifies the kind, such as 2067 for UNIQUE or 1555
+   * for PRIMARY KEY.
+   */
   get isConstraint(): boolean {
     return this.wire !== undefined && (this.wire & 0xff) === SQLITE_CONSTRAINT;
   }
 }
 
-/** A server has refused a subscription, or has ended it. Another server would do the same. */
+/** A server rejected or terminated a subscription. Retrying on another server would not help. */
 export class SubscriptionError extends SqlError {
   override readonly name: string = 'SubscriptionError';
-  /** The code in the answer over HTTP, such as `CURSOR_GONE`, `CHANGES_OFF`, `LOGIN_NEEDED`, `KILLED` or `SQLITE_ERROR`. */
+  /**
+   * The error code in the HTTP response, such as `CURSOR_GONE`, `CHANGES_OFF`, `LOGIN_NEEDED`,
+   * `KILLED` or `SQLITE_ERROR`.
+   */
   readonly reason: string;
 
   /** @internal */
@@ -77,7 +92,7 @@ export class SubscriptionError extends SqlError {
   }
 }
 
-/** Other writers have kept the database locked for too long. Nothing was executed. */
+/** Other writers held the database lock for too long. Nothing was executed. */
 export class BusyError extends ClientError {
   override readonly name: string = 'BusyError';
 }
@@ -87,17 +102,20 @@ export class NoLeaderError extends ClientError {
   override readonly name: string = 'NoLeaderError';
 }
 
-/** The leader or the connection was lost during the request. Unless `retryable` is true, it may have been executed. */
+/**
+ * The leader or the connection was lost during the request. Unless `retryable` is true, the request
+ * may have been executed.
+ */
 export class ConnectionError extends ClientError {
   override readonly name: string = 'ConnectionError';
 }
 
-/** The deadline has come, or the signal of the caller was aborted. The request may have been executed. */
+/** The call timed out or was aborted by the caller. The request may have been executed. */
 export class InterruptedError extends ClientError {
   override readonly name: string = 'InterruptedError';
 }
 
-/** The program has used the client in a wrong way, or has closed it. */
+/** The client was used incorrectly, or after it was closed. */
 export class MisuseError extends ClientError {
   override readonly name: string = 'MisuseError';
 }
@@ -115,9 +133,15 @@ const classes: { readonly [Code in ClientErrorCode]: typeof ClientError } = {
   misuse: MisuseError,
 };
 
-/** A server that has lost the leadership answers with this code, because it has closed the databases of its sessions. */
+/**
+ * A server that has lost leadership responds with this code, because it has closed the databases
+ * that its clients had open.
+ */
 const SQLITE_NOTFOUND = 12;
-/** IOERR_NOT_LEADER and IOERR_LEADERSHIP_LOST. C servers before version 1.0 send the second number of each. */
+/**
+ * The error codes for IOERR_NOT_LEADER (10250) and IOERR_LEADERSHIP_LOST (10506). C dqlite servers
+ * before version 1.0 send 8202 and 8458 instead.
+ */
 const notLeaderCodes = new Set([10250, 8202, SQLITE_NOTFOUND]);
 const leadershipLostCodes = new Set([10506, 8458]);
 const SQLITE_BUSY = 5;

@@ -7,15 +7,15 @@ import { named } from './rows.ts';
 import { connected, linesOf, type Source } from './subscription.ts';
 import type { ColumnValue, Reading } from './values.ts';
 
-/** A server sends a line at least every two seconds. */
+/** The read timeout. A healthy server sends a line at least every two seconds. */
 const SILENCE_MS = 10_000;
 
-/** A value of the feed after `parseExactly`. */
+/** A column value from the change feed, as parsed by `parseExactly`. */
 export type FeedValue = JsonValue | { readonly textBase64: string };
 
 type JsonRow = { readonly [column: string]: FeedValue };
 
-/** A change after `parseExactly`. */
+/** A change as parsed by `parseExactly`. */
 export type JsonChange = Omit<Change, 'addedColumns' | 'key' | 'new' | 'old' | 'rowid'> & {
   readonly [Member in (typeof rowMembers)[number]]?: JsonRow;
 } & {
@@ -30,7 +30,10 @@ const rowMembers = ['key', 'old', 'new', 'addedColumns'] as const;
 /** One line of the feed. */
 export interface FeedLine {
   readonly text: string;
-  /** See `CommitPart.isFirst`. */
+  /**
+   * Whether this line is the first one of a commit, which may span several lines. See
+   * `CommitPart.isFirst`.
+   */
   readonly isFirst: boolean;
   readonly warnings?: readonly string[];
   readonly cursor?: string;
@@ -38,7 +41,10 @@ export interface FeedLine {
   readonly changes: readonly JsonChange[];
 }
 
-/** The lines of the commits as they arrive. A commit that a lost server has begun comes again from the next one. */
+/**
+ * Yields the lines of the feed as they arrive. If a server is lost mid-commit, the next server
+ * resends that commit from the start.
+ */
 export async function* feedLines(
   source: Source,
   options: ChangesOptions,
@@ -49,7 +55,8 @@ export async function* feedLines(
     const query = new URLSearchParams();
     if (cursor !== undefined) query.set('after', cursor);
     else if (initial !== undefined) query.set('initial', initial);
-    // Release 0.2.0 refuses the parameter, even with its default value.
+    // Omit the `format` parameter for the default format, because release 0.2.0 rejects it whatever
+    // its value.
     if (format !== undefined && format !== 'json') query.set('format', format);
     if (tables?.length === 0) throw new ClientError('misuse', 'the option `tables` names no table');
     for (const table of tables ?? []) query.append('tables', table);
@@ -81,7 +88,7 @@ export async function* feedLines(
   }
 }
 
-/** The parts of the commits, with the values that `query` would return. */
+/** Yields commit parts, with values converted as `query` would convert them. */
 export async function* partsOf(
   source: Source,
   options: ChangesOptions,
@@ -92,7 +99,7 @@ export async function* partsOf(
   }
 }
 
-/** The whole commits. */
+/** Assembles the parts into complete commits. */
 export async function* commitsOf(
   source: Source,
   options: ChangesOptions,
@@ -118,7 +125,8 @@ function columnValueOf(json: FeedValue, reading: Reading): ColumnValue | RawText
 }
 
 function changeOf(json: JsonChange, reading: Reading): Change {
-  // The type `ColumnValue` has no `RawText`, because programs without `format: 'typed'` would have to check for it.
+  // A value may be a `RawText`, which needs a cast. `ColumnValue` deliberately omits that type, so
+  // that programs that don't use `format: 'typed'` need not check for it.
   const read = (value: FeedValue) => columnValueOf(value, reading) as ColumnValue;
   const change: Record<string, unknown> = { ...json };
   for (const member of rowMembers) {

@@ -1,24 +1,29 @@
 import type { ResponseOf } from '../../../src/protocol/responses.ts';
 
-/** Some of the rows of a query. `done` is true in the last batch, which may be empty. */
+/** A batch of query results. `done` is true in the last batch, which may be empty. */
 export type RowBatch = ResponseOf<'rows'>['batch'];
 
-/** The first rows of a query, which are all of them in most cases. */
+/** The first batch of a query's results, which is usually also the last. */
 export interface FirstRows {
   readonly batch: RowBatch;
-  /** Undefined: the query has ended. Otherwise somebody has to call `others.end`. */
+  /**
+   * The remaining batches, or undefined if `batch` is the only one. If it is defined, the caller
+   * must call `others.end` when it has finished reading.
+   */
   readonly others: OtherRows | undefined;
 }
 
-/** The rows of a query that still runs. */
+/** The remaining batches of a running query. */
 export interface OtherRows {
-  /** The next rows. The query has ended when their `done` is true, and when this throws. */
+  /**
+   * Returns the next batch. The query is over once a batch has `done` set or this method throws.
+   */
   next(): Promise<RowBatch>;
-  /** Ends the query, if it still runs. This never fails. */
+  /** Interrupts the query if it is still running. Never rejects. */
   end(): Promise<void>;
 }
 
-/** All rows of a query. The server stops the query when the caller leaves the loop. */
+/** Yields all batches of a query. Leaving the loop early interrupts the query. */
 export async function* batchesOf(read: () => Promise<FirstRows>): AsyncGenerator<RowBatch> {
   const { batch, others } = await read();
   try {
@@ -34,8 +39,9 @@ export async function* batchesOf(read: () => Promise<FirstRows>): AsyncGenerator
 }
 
 /**
- * Calls `take` with the rows of a query, until it returns true or all were read. Most results are one batch, and a loop over `batchesOf`
- * would take longer than the rest of the call.
+ * Passes each batch to `take` until it returns true or the rows run out. This avoids `batchesOf`,
+ * because for the typical single-batch result, async iteration would cost more than the rest of the
+ * call.
  */
 export async function takeBatches(
   read: () => Promise<FirstRows>,
@@ -51,7 +57,10 @@ export async function takeBatches(
   }
 }
 
-/** The same rows. Calls `ended` once, when the query has ended, with its error if it has failed. */
+/**
+ * Wraps a result so that `ended` is called once when the query finishes, with the error if it
+ * failed.
+ */
 export function whenEnded(found: FirstRows, ended: (error?: unknown) => void): FirstRows {
   const { batch, others } = found;
   if (others === undefined) {

@@ -1,9 +1,11 @@
-/** The end of the last work on each connection. */
+/** For each connection, a promise that resolves when its last queued task completes. */
 const lastEnd = new WeakMap<object, Promise<void>>();
 
 /**
- * Does `work` when all work before it on the same connection has ended. For libraries whose users start several queries of a transaction
- * at the same time. It awaits the work, so that the stack of an error names the caller.
+ * Runs `work` after all earlier tasks on the same connection have completed. Adapters for other
+ * libraries need this, because their users may issue concurrent queries within a transaction. The
+ * promise from `work` is awaited rather than returned directly, so that async stack traces include
+ * the caller.
  */
 export async function inTurn<T>(connection: object, work: () => Promise<T>): Promise<T> {
   const before = lastEnd.get(connection);

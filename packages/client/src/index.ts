@@ -1,6 +1,6 @@
 /**
- * The public interface of the client library: see docs/client.md. The types of the package are made from the files that this file
- * names, so these files export only what belongs to the public interface.
+ * The public API of the client library (see docs/client.md). The package's type declarations are
+ * generated from the files referenced here, so those files must export only public API.
  */
 export type {
   AnyTables,

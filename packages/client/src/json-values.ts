@@ -1,10 +1,13 @@
 import type { Value } from '../../../src/protocol/values.ts';
 
-/** A value of SQLite after `parseExactly`. A number is a REAL. */
+/** A SQLite value as parsed by `parseExactly`. A plain number is a REAL. */
 export type JsonValue =
   null | number | string | { readonly integer: string } | { readonly base64: string };
 
-/** `JSON.parse`, but each integer becomes `{ integer: DIGITS }`: a number would lose digits, and look like a float. */
+/**
+ * Like `JSON.parse`, but returns each integer as `{ integer: DIGITS }`. A JavaScript number would
+ * lose precision and be indistinguishable from a float.
+ */
 export function parseExactly(json: string): unknown {
   const tokens = /"|-?\d[\d.eE+-]*/g;
   let marked = '';
@@ -20,7 +23,7 @@ export function parseExactly(json: string): unknown {
   return JSON.parse(marked + json.slice(copied));
 }
 
-/** A value of a line as the protocol has it. */
+/** Converts a parsed JSON value to a wire value. */
 export function wireValueOf(json: JsonValue): Value {
   if (json === null) return { type: 'null' };
   if (typeof json === 'number') return { type: 'float', value: json };
@@ -29,7 +32,7 @@ export function wireValueOf(json: JsonValue): Value {
   return { type: 'blob', value: Buffer.from(json.base64, 'base64') };
 }
 
-/** A value as an item of `args` in a request. */
+/** Serializes a value as JSON for the `args` of a request. */
 export function argumentOf(value: Value): string {
   if (value.type === 'null') return 'null';
   if (value.type === 'blob') return `{"base64":"${Buffer.from(value.value).toString('base64')}"}`;
@@ -37,13 +40,16 @@ export function argumentOf(value: Value): string {
   return typeof value.value === 'string' ? JSON.stringify(value.value) : String(value.value);
 }
 
-/** SQLite binds NaN as NULL, and a number that is too large is infinity. */
+/**
+ * Serializes a float. NaN becomes NULL, as it does when bound in SQLite, and infinity is written as
+ * an out-of-range literal.
+ */
 function floatText(value: number): string {
   if (Number.isNaN(value)) return 'null';
   return Number.isFinite(value) ? value.toExponential() : `${Math.sign(value)}e999`;
 }
 
-/** The offset behind the string that begins at `start`. */
+/** Returns the offset just past the JSON string that starts at `start`. */
 function endOfString(json: string, start: number): number {
   for (let end = json.indexOf('"', start + 1); end >= 0; end = json.indexOf('"', end + 1)) {
     let backslashes = 0;

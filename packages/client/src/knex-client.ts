@@ -6,10 +6,14 @@ import { withSqliteErrors } from './sqlite-error.ts';
 import type { RunResult } from './statement.ts';
 import type { Parameter } from './values.ts';
 
-/** Connections that Knex keeps. Others are left for calls of the database itself. */
+/**
+ * The maximum size of Knex's own connection pool. Knex borrows its connections from the
+ * `Database`'s pool, which has four by default, so one is left for calls made directly on the
+ * `Database`.
+ */
 const MAX_KEPT = 3;
 
-/** What Knex passes on with a query. */
+/** The query object that Knex passes to its client. */
 interface Query {
   readonly sql: string;
   readonly bindings?: readonly Parameter[];
@@ -17,29 +21,30 @@ interface Query {
   context?: { readonly lastID: number | bigint; readonly changes: number };
 }
 
-/** A connection that Knex has marked is closed, and replaced by another. */
+/** Knex closes and replaces a connection that is marked with `__knex__disposed`. */
 interface Connection extends ReservedSession {
   __knex__disposed?: unknown;
 }
 
-/** Connections with a transaction that has no statement yet. */
+/** The connections whose BEGIN is being deferred until the transaction's first statement. */
 const beginning = new WeakSet<Connection>();
 
 // biome-ignore lint/suspicious/noExplicitAny: Knex has no type for its clients
 type AnyClass = new (...values: any[]) => any;
 
 /**
- * Makes a client for Knex. `Sqlite` is Knex's own client for SQLite, which knows the SQL:
+ * Creates a Knex client class. `Sqlite` is Knex's own SQLite client, which supplies the SQL
+ * dialect:
  *
  *     import Sqlite from 'knex/lib/dialects/sqlite3/index.js';
  *     const db = knex({ client: knexClient(Sqlite, database), useNullAsDefault: true });
  */
 export function knexClient<Base extends AnyClass>(Sqlite: Base, database: Database): Base {
   return class DqliteClient extends Sqlite {
-    // biome-ignore lint/suspicious/noExplicitAny: a mixin needs these parameters
+    // biome-ignore lint/suspicious/noExplicitAny: a mixin constructor requires this signature
     constructor(...values: any[]) {
       const [config] = values;
-      // Without a connection Knex would only make texts.
+      // Without a `connection` setting, Knex would only generate SQL and not run it.
       super({ connection: { filename: 'dqlited' }, ...config });
     }
 
@@ -79,12 +84,17 @@ export function knexClient<Base extends AnyClass>(Sqlite: Base, database: Databa
   };
 }
 
-/** The result of a BEGIN, or of the end of a transaction without statements. */
+/**
+ * The empty result for statements that are not sent to the server: a BEGIN, which is postponed
+ * until the transaction's first statement, and the COMMIT or ROLLBACK of a transaction that had no
+ * statements.
+ */
 const nothing = { lastInsertId: undefined, rows: [], rowsAffected: 0 };
 
 /**
- * A transaction begins with its first statement, as in SQLite. It gets the write lock before it reads, so that it cannot lose it to another
- * one.
+ * Runs a statement for Knex. A BEGIN is postponed until the transaction's first statement, as it is
+ * in SQLite. It is then sent as BEGIN IMMEDIATE, which takes the write lock before anything is
+ * read, so that the transaction cannot conflict with another writer.
  */
 async function run(
   connection: Connection,
@@ -97,7 +107,8 @@ async function run(
   }
   if (beginning.has(connection)) {
     const isEnd = sql === 'COMMIT;' || sql === 'ROLLBACK';
-    // When this fails, there is still no transaction that a ROLLBACK could end.
+    // Remove the connection from `beginning` only after BEGIN has succeeded. If BEGIN fails, no
+    // transaction is open on the server, so the ROLLBACK that follows must not be sent.
     if (!isEnd) await connection.run('BEGIN IMMEDIATE');
     beginning.delete(connection);
     if (isEnd) return nothing;

@@ -1,7 +1,10 @@
 import type { Effects } from './effects.ts';
 import { ClientError } from './errors.ts';
 
-/** Settings that a server accepts and ignores, because set-up scripts often have them. No later call can miss them. */
+/**
+ * The PRAGMAs that servers accept but ignore. They are accepted because setup scripts often contain
+ * them. Since they have no effect, it does not matter which pooled connection runs them.
+ */
 const ignoredSettings: ReadonlySet<string> = new Set([
   'busy_timeout',
   'cache_size',
@@ -16,16 +19,18 @@ const ignoredSettings: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Refuses statements that are meant for later calls, which may get another connection: an open transaction, a setting, a temporary
- * table, an attached database.
- * @throws ClientError `misuse` that names the method to use instead
+ * Rejects statements that leave state behind on the connection, since later calls may run on a
+ * different one. Such state is an open transaction, a setting, a temporary table or an attached
+ * database.
+ * @throws ClientError `misuse`, naming the method to use instead
  */
 export function refuseLastingEffects(statements: readonly Effects[]): void {
   let isOpen = false;
   for (const { control, setting, temporary } of statements) {
     if (temporary !== undefined) throw needsSession(temporary);
     if (setting !== undefined && !ignoredSettings.has(setting.name)) {
-      // The end of the transaction resets this setting.
+      // `defer_foreign_keys` is allowed inside a transaction, because SQLite resets it when the
+      // transaction ends.
       const endsWithText = isOpen && setting.name === 'defer_foreign_keys';
       if (!endsWithText) throw needsSession(`PRAGMA ${setting.name}`);
     }
@@ -36,10 +41,14 @@ export function refuseLastingEffects(statements: readonly Effects[]): void {
   if (isOpen) throw needsTransaction('BEGIN without COMMIT');
 }
 
-/** For statements in a transaction that the client itself commits or rolls back. @throws ClientError `misuse` */
+/**
+ * Rejects statements that are not allowed inside a transaction that the client manages.
+ * @throws ClientError `misuse`
+ */
 export function refuseInTransaction(statements: readonly Effects[]): void {
   for (const { control, setting } of statements) {
-    // SQLite would ignore it, and the DROP TABLE behind it would delete the rows of other tables.
+    // Reject an attempt to turn foreign keys off. SQLite silently ignores this PRAGMA inside a
+    // transaction, so a subsequent DROP TABLE would still cascade its deletes to other tables.
     if (
       setting?.name === 'foreign_keys' &&
       !['ON', 'YES', 'TRUE', '1'].includes(setting.argument ?? '')

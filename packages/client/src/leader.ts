@@ -5,25 +5,45 @@ import { pause, untilAborted } from './deadline.ts';
 import { ClientError, NoLeaderError } from './errors.ts';
 import { type Dial, refusalOf } from './socket.ts';
 
-/** The pause after the first search. Each pause is twice as long as the one before, up to LONGEST_PAUSE_MS. */
+/**
+ * The initial backoff between rounds of leader discovery. It doubles each round, up to
+ * `LONGEST_PAUSE_MS`.
+ */
 const FIRST_PAUSE_MS = 20;
-/** A failover takes 300 ms or more, so the client finds the new leader soon enough with this pause. */
+/**
+ * The maximum backoff between rounds of leader discovery. It is short compared with a failover,
+ * which takes at least 300 ms, so the client still finds the new leader promptly.
+ */
 const LONGEST_PAUSE_MS = 250;
-/** A server that does not answer in this time is asked again in the next search. */
+/**
+ * The timeout for one round of leader discovery. A server that does not respond in time is queried
+ * again in the next round.
+ */
 const ATTEMPT_TIMEOUT_MS = 5000;
 /**
- * A voter answers only when it knows the next leader. Another server may have said meanwhile that it knows none, and lead now: so all are
- * asked again after this time.
+ * Once one server has responded without naming a leader, leader discovery waits this long for the
+ * other servers before it asks all of them again. Waiting indefinitely would be wrong: a voter
+ * delays its response until it knows the new leader, and in the meantime the server that already
+ * responded may itself have been elected.
  */
 const ASK_AGAIN_MS = 1000;
-/** While the server that another one has named does not answer, the other one is asked again this often. */
+/**
+ * When a server names another server as the leader and that one does not respond, the first server
+ * is asked again at this interval, in case it has learned of a new leader.
+ */
 const RECHECK_MS = 100;
-/** A server that has just lost the leadership may name a server that names another server. */
+/**
+ * The maximum number of redirects to follow. They can chain, because a recently deposed leader may
+ * have stale information.
+ */
 const MAX_REDIRECTS = 3;
 
 const NO_ADDRESS = 'the option `servers` needs at least one address';
 
-/** The addresses of the servers of a cluster. The list grows when the leader names its members. */
+/**
+ * The known server addresses of a cluster: those given by the caller, plus the members reported by
+ * the leader.
+ */
 export class ServerList {
   readonly #given: readonly string[];
   readonly #dial: Dial | undefined;
@@ -36,7 +56,10 @@ export class ServerList {
     this.#dial = dial;
   }
 
-  /** The last leader, then the voters, then the other members, then the addresses that the caller has given. */
+  /**
+   * All addresses in order of preference: the last known leader, voters, other members, and finally
+   * those given by the caller.
+   */
   get addresses(): string[] {
     const last = this.#lastLeader === undefined ? [] : [this.#lastLeader];
     return [...new Set([...last, ...this.#members, ...this.#given])];
@@ -47,7 +70,7 @@ export class ServerList {
     return Connection.open(address, signal, this.#dial);
   }
 
-  /** Remembers the leader and the members that it has named. */
+  /** Records the current leader and the members that it reported. */
   learn(leader: string, members: ResponseOf<'servers'>['servers']): void {
     this.#lastLeader = leader;
     const voters = members.filter(({ role }) => role === 'voter');
@@ -57,26 +80,30 @@ export class ServerList {
 }
 
 /**
- * How long a command of the command line searches while every server refuses the connection. A server that restarts accepts
- * connections again after half a second. A wrong address never works, and the user should soon see the error.
+ * How long a CLI command keeps retrying while every server refuses connections. This is long enough
+ * for a restart, which takes under half a second, but still lets a wrong address fail fast.
  */
 export const REFUSED_FOR_MS = 1000;
 
-/** Every server refuses the connection. Most often the address is wrong, or no server runs there. */
+/**
+ * Thrown when every server refuses the connection, usually because the address is wrong or no
+ * server is running.
+ */
 export class NoServerError extends NoLeaderError {
   constructor(refusals: readonly string[]) {
     super('noLeader', `no server answers at ${refusals.join(', ')}`);
   }
 }
 
-/** By address: what the server has answered to the question for the leader, or the error. */
+/** Each server's response to the leader query, or the error, keyed by address. */
 type Answers = Map<string, string | Error>;
 
 /**
- * Connects to the leader. Asks all servers at the same time which server leads. Tries again until the signal ends the search,
- * with longer and longer pauses. Adds the members that the leader names to `servers`.
- * @param refusedForMs how long to search while every server refuses the connection
- * @throws ClientError `noLeader` that tells the answer of each server, or `misuse` when no address can be used
+ * Finds the leader by querying all servers in parallel, and connects to it. Retries with
+ * exponential backoff until `signal` aborts. Adds the members that the leader reports to `servers`.
+ * @param refusedForMs how long to keep retrying while every server refuses connections
+ * @throws ClientError `noLeader`, listing each server's response, or `misuse` if no address is
+ * usable
  */
 export async function connectToLeader(
   servers: ServerList,
@@ -111,7 +138,10 @@ export async function connectToLeader(
   }
 }
 
-/** Asks every server once. Returns the first connection to a server that says it leads; undefined when no server says so. */
+/**
+ * Queries every server once. Returns the first connection to a server that claims to be the leader,
+ * or undefined if none does.
+ */
 async function askAll(
   servers: ServerList,
   answers: Answers,
@@ -136,7 +166,7 @@ async function askAll(
   } finally {
     found.abort();
     clearTimeout(again);
-    // Several attempts may have reached the leader. Only the first connection is needed.
+    // Several attempts may have reached the leader. Close all but the winner.
     for (const other of attempts) {
       other.then(
         (connection) => connection !== winner && connection.close(),
@@ -147,7 +177,10 @@ async function askAll(
   return winner;
 }
 
-/** Asks the server at `address`, then the server that it names, and so on. Rejects when none of them says that it leads. */
+/**
+ * Queries the server at `address` and follows its redirects. Rejects if they do not end at a
+ * leader.
+ */
 async function askOne(
   servers: ServerList,
   address: string,
@@ -185,9 +218,10 @@ async function askOne(
 }
 
 /**
- * Follows the redirect to `named`, and resolves to the connection to the leader. A leader that hangs
- * accepts connections but never answers, so `referrer` is asked again meanwhile. If it names another
- * server first, the result is that address.
+ * Connects to `named`, the address that the server behind `referrer` reported as the leader's, and
+ * resolves to the connection. A hung leader accepts connections but never responds, so `referrer`
+ * is polled in the meantime. If it reports a different leader first, resolves to that leader's
+ * address instead.
  */
 async function followUnlessReplaced(
   referrer: Connection,
@@ -198,7 +232,7 @@ async function followUnlessReplaced(
   const decided = new AbortController();
   const ended = anySignal([signal, decided.signal]);
   const following = follow(ended);
-  // The redirect is still good if the referrer fails.
+  // If polling `referrer` fails, keep waiting for the connection to the leader that it named.
   const replaced = otherLeaderThan(named, referrer, ended).catch(() => following);
   try {
     const outcome = await Promise.race([following, replaced]);
@@ -221,13 +255,18 @@ async function otherLeaderThan(
   }
 }
 
-/** The address of the leader, or an empty string if the server knows none. */
+/**
+ * Returns the leader's address according to this server, or an empty string if it knows of none.
+ */
 async function leaderNamedBy(connection: Connection, signal: AbortSignal): Promise<string> {
   const { address } = await connection.ask({ kind: 'leader', unused: 0n }, 'server', signal);
   return address;
 }
 
-/** The client cannot use the address, or the server does not let the client in. It does not help to ask again. */
+/**
+ * Returns true if retrying cannot help, because the address is unusable or the server denies
+ * access.
+ */
 function isFinal(answer: string | Error): boolean {
   return answer instanceof ClientError && (answer.code === 'misuse' || answer.code === 'refused');
 }

@@ -4,28 +4,30 @@ import type { Queries } from './queries.ts';
 import { withSqliteErrors } from './sqlite-error.ts';
 import type { Parameter, Parameters } from './values.ts';
 
-/** A statement in the forms that libSQL knows. */
+/** A statement in any of the forms that libSQL accepts. */
 export type LibsqlStatement =
   | string
   | { readonly sql: string; readonly args?: Parameters | undefined }
   | readonly [sql: string, args?: Parameters | undefined];
 
-/** A row with its values by name and by position: two columns may have the same name. */
-// biome-ignore lint/suspicious/noExplicitAny: libSQL has a type of its own for values
+/**
+ * A row whose values are accessible both by name and by position, since column names may repeat.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: libSQL has its own value type
 export type LibsqlRow = { length: number; [column: string]: any; [position: number]: any };
 
-/** The result of a statement, as libSQL has it. */
+/** A statement result in libSQL's format. */
 export interface LibsqlResult {
   columns: string[];
   columnTypes: string[];
   rows: LibsqlRow[];
   rowsAffected: number;
   lastInsertRowid: bigint | undefined;
-  // biome-ignore lint/suspicious/noExplicitAny: the type of libSQL
+  // biome-ignore lint/suspicious/noExplicitAny: matches libSQL's type
   toJSON(): any;
 }
 
-/** A transaction that its user ends. */
+/** An interactive transaction, which the caller must commit or roll back. */
 export interface LibsqlTransaction {
   execute(statement: LibsqlStatement): Promise<LibsqlResult>;
   batch(statements: readonly LibsqlStatement[]): Promise<LibsqlResult[]>;
@@ -36,14 +38,14 @@ export interface LibsqlTransaction {
   readonly closed: boolean;
 }
 
-/** What `createClient` of the package `@libsql/client` returns. */
+/** The interface of the object that `createClient` in `@libsql/client` returns. */
 export interface LibsqlClient {
   execute(statement: LibsqlStatement, args?: Parameters): Promise<LibsqlResult>;
   batch(statements: readonly LibsqlStatement[], mode?: string): Promise<LibsqlResult[]>;
   migrate(statements: readonly LibsqlStatement[]): Promise<LibsqlResult[]>;
   transaction(mode?: string): Promise<LibsqlTransaction>;
   executeMultiple(sql: string): Promise<void>;
-  // biome-ignore lint/suspicious/noExplicitAny: the type of libSQL
+  // biome-ignore lint/suspicious/noExplicitAny: matches libSQL's type
   sync(): Promise<any>;
   reconnect(): void;
   close(): void;
@@ -51,7 +53,7 @@ export interface LibsqlClient {
   readonly protocol: string;
 }
 
-/** Makes a client for libraries that work with `@libsql/client`, for example Drizzle. */
+/** Creates a client for libraries that expect `@libsql/client`, such as Drizzle. */
 export function libsqlClient(database: Database): LibsqlClient {
   let closed = false;
   return {
@@ -63,7 +65,7 @@ export function libsqlClient(database: Database): LibsqlClient {
       execute(database, typeof statement === 'string' ? [statement, args] : statement),
     batch: (statements, mode) =>
       database.transaction((tx) => executeAll(tx, statements), { readOnly: mode === 'read' }),
-    // Migrations replace tables, so nobody checks foreign keys meanwhile.
+    // Migrations rebuild tables, so foreign key enforcement is disabled while they run.
     migrate: (statements) =>
       database.session(async (session) => {
         await session.exec('PRAGMA foreign_keys = OFF');
@@ -83,10 +85,10 @@ export function libsqlClient(database: Database): LibsqlClient {
   };
 }
 
-/** Thrown to roll back a transaction. */
+/** A sentinel error, thrown inside a transaction's callback to make the transaction roll back. */
 const rolledBack = new Error('rolled back');
 
-/** Resolves when the transaction has begun. */
+/** Resolves once the transaction has begun. */
 function begin(database: Database, readOnly: boolean): Promise<LibsqlTransaction> {
   return new Promise((begun, failed) => {
     const ended: Promise<void> = database.transaction(
@@ -96,7 +98,8 @@ function begin(database: Database, readOnly: boolean): Promise<LibsqlTransaction
         );
         if (!isCommitted) throw rolledBack;
       },
-      // The user has given the queries of the transaction already, and cannot give them again.
+      // The client cannot retry this transaction, because the caller sends its queries one by one
+      // and there is no callback to rerun.
       { readOnly, repeat: false },
     );
     ended.catch(failed);
@@ -123,7 +126,8 @@ function endedBy(
     executeMultiple: async (sql) =>
       void (await inTurn(queries, () => withSqliteErrors(queries.exec(sql)))),
     commit: () => inTurn(queries, () => close(true)),
-    // Drizzle also calls this after a failed `commit`, and then tells the error of that call.
+    // Ignore errors: Drizzle also calls `rollback` after a failed `commit`, and a second error
+    // would mask the first.
     rollback: () => close(false).catch(() => {}),
     close: () => end(false),
   };
@@ -151,7 +155,8 @@ async function execute(queries: Queries, statement: LibsqlStatement): Promise<Li
     lastInsertRowid: lastInsertId === undefined ? undefined : BigInt(lastInsertId),
   };
   const toJSON = () => ({ ...result, rows: values, lastInsertRowid: lastInsertId?.toString() });
-  // Programs compare results as a whole, so the method cannot be enumerated.
+  // Make `toJSON` non-enumerable, so that it does not affect programs that compare results by deep
+  // equality.
   return Object.defineProperty(result, 'toJSON', { value: toJSON }) as LibsqlResult;
 }
 
@@ -162,7 +167,10 @@ function partsOf(statement: LibsqlStatement): { sql: string; args: Parameters } 
   return { sql, args };
 }
 
-/** The positions cannot be enumerated, so that a copy of the row has only the names. */
+/**
+ * Builds a row. The positional properties are non-enumerable, so a copy of the row has only the
+ * named ones.
+ */
 function rowOf(columns: readonly string[], values: readonly Parameter[]): LibsqlRow {
   const row = Object.defineProperty({}, 'length', { value: values.length });
   for (const [i, value] of values.entries()) {

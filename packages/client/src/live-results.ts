@@ -9,10 +9,10 @@ import { named, type Row } from './rows.ts';
 import { connected, linesOf, type Source } from './subscription.ts';
 import type { Reading } from './values.ts';
 
-/** A server sends heartbeats while it knows that it has the newest data. */
+/** The read timeout. A server sends heartbeats as long as it knows that its data is current. */
 const SILENCE_MS = 5000;
 
-/** A result of a live query. */
+/** One result of a live query. */
 export interface LiveTable<Cell = Value> {
   readonly columns: string[];
   /** The declared types of the columns. */
@@ -20,10 +20,13 @@ export interface LiveTable<Cell = Value> {
   readonly rows: Cell[][];
 }
 
-/** Returns a result. A full line is parsed only on demand, because a slow caller skips most of them. */
+/**
+ * A lazily parsed result. A full result is parsed only on demand, because a slow consumer skips
+ * most of them.
+ */
 type LazyTable = () => LiveTable<JsonValue>;
 
-/** The results of a live query, with the values that `query` would return. */
+/** Yields the results of a live query, with values converted as `query` would convert them. */
 export async function* liveRows(
   source: Source,
   statement: BoundSql,
@@ -38,8 +41,9 @@ export async function* liveRows(
 }
 
 /**
- * The results of a live query, each different from the one before. The server sends only the rows that have changed.
- * @param source abort its signal when you stop reading
+ * Yields the results of a live query, skipping consecutive duplicates. After the first result, the
+ * server sends only the rows that changed, and this function rebuilds the full result from them.
+ * @param source the cluster and database to read from. Abort `source.signal` when you stop reading
  */
 export async function* resultTables(
   source: Source,
@@ -48,17 +52,19 @@ export async function* resultTables(
   let given: LiveTable<JsonValue> | undefined;
   for await (const lazy of newestResults(source, statement, patchFormatQuery, tableAfter)) {
     const table = lazy();
-    // A new connection begins with the full result, which the caller may have already.
+    // After a reconnect, the server resends the full result, which the caller may already have.
     if (isDeepStrictEqual(table, given)) continue;
     given = table;
-    // The values are made anew each time, so the caller may change them without damaging later results.
+    // Create fresh values each time, so that the caller can mutate them without corrupting later
+    // results.
     yield { ...table, rows: table.rows.map((row) => row.map(wireValueOf)) };
   }
 }
 
 /**
- * The results of a live query as lines of the format `json`, each different from the one before.
- * @param source abort its signal when you stop reading
+ * Yields the results of a live query as lines in the `json` format, skipping consecutive
+ * duplicates.
+ * @param source the cluster and database to read from. Abort `source.signal` when you stop reading
  */
 export function resultLines(source: Source, statement: BoundSql): AsyncGenerator<string> {
   return newestResults<string>(source, statement, 'format=json', (line) => line);
@@ -73,7 +79,11 @@ function tableAfter(line: string, previous: LazyTable | undefined): LazyTable {
   return () => (table ??= parseExactly(line) as LiveTable<JsonValue>);
 }
 
-/** `parseExactly` marks every integer, including the positions in a patch. */
+/**
+ * Parses a patch, which describes how a live query's result differs from the previous one.
+ * `parseExactly` wraps every integer as `{ integer }`, so the patch's row positions and counts are
+ * converted back to plain numbers.
+ */
 function patchIn(line: string): PatchPiece<JsonValue[]>[] {
   type Marked = { rows: JsonValue[][] } | Record<'from' | 'count', { integer: string }>;
   return (parseExactly(line) as { patch: Marked[] }).patch.map((piece) =>
@@ -84,8 +94,9 @@ function patchIn(line: string): PatchPiece<JsonValue[]>[] {
 }
 
 /**
- * Lines are read while the caller works, so a slow caller gets the newest result, and not those that have waited in the socket.
- * @param resultAfter returns the result that a line stands for
+ * Yields the latest result. Lines are read in the background, so a slow consumer skips stale
+ * results instead of working through a backlog.
+ * @param resultAfter computes the new result from a line and the previous result
  */
 async function* newestResults<Result>(
   source: Source,

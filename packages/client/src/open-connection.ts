@@ -5,10 +5,16 @@ import { ClientError } from './errors.ts';
 import { connectToLeader, type ServerList } from './leader.ts';
 import { notExecuted, pauseAfter } from './repeating.ts';
 
-/** A server that does not open the database in this time is not worth the wait: the leader can answer, too. */
+/**
+ * The timeout for opening a read-only connection to a randomly chosen server. It is short because,
+ * if it expires, the read can go to the leader instead.
+ */
 const OPEN_MS = 2000;
 
-/** Opens connections to the leader. @param onNew called with the address of each new leader */
+/**
+ * Returns a function that opens connections to the leader.
+ * @param onNew called with the address of each new leader
+ */
 export function onLeader(
   servers: ServerList,
   database: string,
@@ -24,7 +30,10 @@ export function onLeader(
   };
 }
 
-/** The leader may be lost while the database is opened. Nothing was executed yet, so the search begins again. */
+/**
+ * Opens the database on the leader. If the leader is lost meanwhile, nothing has been executed yet,
+ * so discovery starts over.
+ */
 async function openAtLeader(
   servers: ServerList,
   database: string,
@@ -43,7 +52,7 @@ async function openAtLeader(
   }
 }
 
-/** Opens connections for reads, each to one of the servers. */
+/** Returns a function that opens read connections, each to a random server. */
 export function onAnyServer(
   servers: ServerList,
   database: string,

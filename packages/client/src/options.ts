@@ -2,125 +2,173 @@ import type { Socket } from 'node:net';
 import type { Endpoint } from '../../../src/base/address.ts';
 import type { Integers } from './values.ts';
 
-/** The options of `connect`. */
+/** Options for `connect`. */
 export interface ConnectOptions {
-  /** The addresses of some servers of the cluster: `host:port`, or `@name` for an abstract unix socket. */
+  /**
+   * The addresses of one or more servers in the cluster: `host:port`, or `@name` for an abstract
+   * Unix socket.
+   */
   readonly servers: readonly string[];
-  /** The name of the database. The first write creates it. */
+  /** The name of the database, which is created by the first write. */
   readonly database: string;
   /** How queries return integers. Default: `mixed`. */
   readonly integers?: Integers;
   /**
-   * Queries return a `Date` for columns that are declared DATE, DATETIME or TIMESTAMP, and a boolean for BOOLEAN. Default: false,
-   * values are returned as SQLite has stored them.
+   * If true, queries return a `Date` for columns declared as DATE, DATETIME or TIMESTAMP, and a
+   * boolean for BOOLEAN. Default: false, which returns values as SQLite stores them.
    */
   readonly declaredTypes?: boolean;
-  /** The deadline of every call that has no `timeoutMs` of its own. Default: 30 000. `Infinity`: no deadline. */
+  /**
+   * The timeout for calls that do not set their own `timeoutMs`, or `Infinity` for none. Default:
+   * 30,000.
+   */
   readonly timeoutMs?: number;
-  /** Connect with TLS. Without this option connections are in plain text. */
+  /** Enables TLS. Without this option, connections are unencrypted. */
   readonly tls?: TlsOptions;
-  /** The name of a user in the access file of the servers, for clients without a certificate. Use it together with `tls`. */
+  /**
+   * A user name from the servers' access file, for clients that have no certificate. Use it
+   * together with `tls`.
+   */
   readonly user?: string;
   readonly password?: string;
-  /** A signed token, in place of `user` and `password`. Calls fail when it has expired. */
+  /** A signed token to use instead of `user` and `password`. Calls fail once it expires. */
   readonly authToken?: string;
   /**
-   * Which servers answer queries that only read: `leader`, the default, or `all`. With `all` the reads grow with the cluster. A query
-   * still sees everything that was written before it began, because a server asks the leader what the newest data is.
+   * Which servers handle read-only queries: `leader` (the default) or `all`. With `all`, read
+   * capacity scales with the cluster. A query still sees every write that completed before it
+   * started, because a follower first checks with the leader.
    */
   readonly readFrom?: 'leader' | 'all';
-  /** With `readFrom: 'all'`: queries may miss what was written in this time before them. Then servers seldom ask. Default: 0. */
+  /**
+   * With `readFrom: 'all'`, allows query results to be stale by up to this many milliseconds, so
+   * that followers rarely need to check with the leader. Default: 0.
+   */
   readonly maxStalenessMs?: number;
   /**
-   * The client finds out by itself whether a write was executed whose answer was lost, and repeats it if not. Each write then takes
-   * three round trips instead of one. Default: false.
+   * If true and the response to a write is lost, the client determines whether the write was
+   * executed, and retries it if not. Each write then takes three round trips instead of one.
+   * Default: false.
    */
   readonly exactlyOnce?: boolean;
   /**
-   * How many calls can run at the same time, each on its own connection. More calls wait. Default: 4. With 1 all calls are one
-   * session: a PRAGMA, a temporary table or a BEGIN holds for the calls behind it.
+   * The size of the connection pool, and thus the number of concurrent calls. Further calls wait.
+   * Default: 4. With 1, all calls form one session, so a PRAGMA, a temporary table or a BEGIN
+   * carries over to subsequent calls.
    */
   readonly connections?: number;
   /**
-   * Connects to a server that runs in this process. Undefined: there is none at this endpoint.
+   * Connects to an in-process server. Returns undefined if there is none at this endpoint.
    * @internal
    */
   readonly inProcess?: ((endpoint: Endpoint) => Socket | undefined) | undefined;
 }
 
-/** The certificates for TLS, as texts in PEM form. */
+/** The TLS certificates and key, as PEM strings. */
 export interface TlsOptions {
-  /** The certificates of the CAs that sign the certificates of the servers. */
+  /** The certificates of the CAs that sign the server certificates. */
   readonly ca: string | readonly string[];
-  /** The certificate of this client, and its key. `dqlited` needs them, unless its users have passwords. */
+  /**
+   * The client certificate and its key. A `dqlited` server that uses TLS requires them, unless it
+   * is configured to let users log in with passwords.
+   */
   readonly cert?: string;
   readonly key?: string;
   /**
-   * The files from which the texts were read. Each new connection reads them again.
+   * The files that the PEM strings were read from. They are reloaded for each new connection.
    * @internal
    */
   readonly files?: TlsPaths;
 }
 
-/** The paths of the files with the texts of `TlsOptions`. */
+/** The paths of the PEM files for `TlsOptions`. */
 export interface TlsPaths {
   readonly ca: readonly string[];
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** The events of a `Database`. */
+/** The events that a `Database` emits. */
 export interface DatabaseEvents {
-  /** The client has connected to another leader, or to the first. */
+  /** Emitted when the client connects to a new leader, including the first. */
   leader: [address: string];
-  /** A request was certainly not executed, and the client sends it again. */
+  /** Emitted when the client retries a request that was definitely not executed. */
   repeat: [error: Error];
 }
 
-/** The options of `Database.transaction`. */
+/** Options for `Database.transaction`. */
 export interface TransactionOptions extends CallOptions {
   /**
-   * `immediate`, the default: the transaction gets the write lock of the database before it reads anything, unless the
-   * database has the setting `transactions concurrent`. `exclusive`: even then. `concurrent`: the transaction takes no lock, and runs
-   * again if it loses against another one. `deferred`: for transactions that only read.
+   * How the transaction acquires the database's write lock:
+   * - `immediate` (the default): takes the lock before reading anything, unless the database has
+   *   the setting `transactions concurrent`.
+   * - `exclusive`: takes the lock regardless of that setting.
+   * - `concurrent`: takes no lock, and is retried if it conflicts with another transaction.
+   * - `deferred`: for transactions that only read.
    */
   readonly mode?: 'immediate' | 'deferred' | 'concurrent' | 'exclusive';
-  /** `false`: the function of the transaction is called only once. When the leader is lost, or after a conflict, the transaction fails. Default: true. */
+  /**
+   * If false, the callback is called only once, and the transaction fails on a conflict or when the
+   * leader is lost. Default: true.
+   */
   readonly repeat?: boolean;
-  /** The transaction takes no lock, and a statement that writes fails. Default: false. */
+  /** If true, the transaction takes no lock and any write fails. Default: false. */
   readonly readOnly?: boolean;
 }
 
-/** The options of `Database.live`. */
+/** Options for `Database.live`. */
 export interface SubscriptionOptions {
-  /** The loop fails when no server has served it for this time. Default: the `timeoutMs` of `connect`. `Infinity`: it never gives up. */
+  /**
+   * The loop throws if no server has been available for this long. `Infinity` retries forever.
+   * Default: the `timeoutMs` of `connect`.
+   */
   readonly timeoutMs?: number | undefined;
-  /** The loop fails when it is aborted. */
+  /** Aborting this signal makes the loop throw. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The options of `Database.changes`. */
+/** Options for `Database.changes`. */
 export interface ChangesOptions extends SubscriptionOptions {
-  /** The cursor of the last commit that you have. Without it the feed begins when a server has got the request. */
+  /**
+   * The cursor of the last commit that you have processed. If omitted, the feed starts at the time
+   * the server receives the request.
+   */
   readonly after?: string | undefined;
-  /** Without `after`: the first commit inserts all rows of one version. With `all` it also creates the schema. */
+  /**
+   * If `after` is omitted, starts the feed with a commit that inserts all rows of a consistent
+   * snapshot. With `all`, that commit also creates the schema.
+   */
   readonly initial?: 'rows' | 'all' | undefined;
-  /** Only the changes of these tables. */
+  /** Restricts the feed to these tables. */
   readonly tables?: readonly string[] | undefined;
-  /** With `typed`, a blob is a `Uint8Array` instead of a text in Base64, and a text that is not UTF-8 is a `RawText`. Needs servers of 0.3.0. */
+  /**
+   * With `typed`, a blob is a `Uint8Array` instead of a Base64 string, and text that is not valid
+   * UTF-8 is a `RawText`. Requires servers of release 0.3.0 or later.
+   */
   readonly format?: 'json' | 'typed' | undefined;
-  /** Called once for each warning of the servers, such as a name in `tables` that matches nothing. The default is `process.emitWarning`. */
+  /**
+   * Called once for each distinct server warning, such as a name in `tables` that matches nothing.
+   * Default: `process.emitWarning`.
+   */
   readonly onWarning?: ((message: string) => void) | undefined;
-  /** Also commits without changes: one at once, and then one every few seconds. Their cursors keep a stored one from growing too old. */
+  /**
+   * If true, also yields empty commits: one immediately, and then one every few seconds. Store
+   * their cursors to keep your position from expiring.
+   */
   readonly heartbeats?: boolean | undefined;
 }
 
-/** Limits of one call. */
+/** Options for a single call. */
 export interface CallOptions {
-  /** The longest time for the whole call, with the search for the leader and repeated attempts. `Infinity`: no limit. */
+  /**
+   * The timeout for the whole call, including leader discovery and retries, or `Infinity` for none.
+   */
   readonly timeoutMs?: number | undefined;
-  /** Ends the call when it is aborted. */
+  /** Aborting this signal cancels the call. */
   readonly signal?: AbortSignal | undefined;
-  /** Also with `connections: 1`, refuses a statement that would change the session for other calls. */
+  /**
+   * If true, the call rejects statements that would leave session state behind for other calls,
+   * such as an open transaction or a temporary table. This applies even with `connections: 1`,
+   * which otherwise allows them.
+   */
   readonly isolated?: boolean;
 }

@@ -10,7 +10,7 @@ import type { Sql } from './sql.ts';
 import type { RunResult, Statement } from './statement.ts';
 import type { Parameters, Reading, Result } from './values.ts';
 
-/** How servers refuse a statement of `exec` that returns rows. */
+/** The start of the server's error message when a statement passed to `exec` returns rows. */
 const ROWS_YIELDED = 'rows yielded';
 const RETURNS_ROWS = 'the statement returns rows: call query() or run() instead of exec()';
 
@@ -19,7 +19,7 @@ const RETURNS_ROWS = 'the statement returns rows: call query() or run() instead 
  * @internal
  */
 export interface Call extends BoundSql {
-  /** The server keeps the compiled statement for the next call. */
+  /** Whether the statement stays prepared on the server for later calls. */
   readonly isPrepared: boolean;
   readonly options: CallOptions;
   readonly statements: readonly Effects[];
@@ -27,7 +27,8 @@ export interface Call extends BoundSql {
 
 function callOf({ sql, values }: BoundSql, isPrepared: boolean, options: CallOptions): Call {
   const statements = effectsOfText(sql);
-  // A server compiles only the first statement of a prepared text.
+  // When a statement is prepared, the server compiles only the first one in the SQL string. Any
+  // further statements never run, so their effects must not be tracked.
   const isCut = isPrepared && statements.length > 1;
   return {
     sql,
@@ -38,7 +39,7 @@ function callOf({ sql, values }: BoundSql, isPrepared: boolean, options: CallOpt
   };
 }
 
-/** What runs SQL: a database, a transaction or a session. */
+/** The query methods shared by databases, transactions and sessions. */
 export abstract class Queries {
   /** @internal */
   protected readonly reading: Reading;
@@ -49,8 +50,8 @@ export abstract class Queries {
   }
 
   /**
-   * Runs a statement that returns rows. `await` it to get all rows, or loop over it to get one row after the other. It runs only
-   * then.
+   * Runs a statement that returns rows. `await` the result to get all rows, or iterate over it to
+   * stream them. The statement does not run until you do either.
    */
   query<T extends object = Row>(
     sql: string | Sql,
@@ -61,7 +62,10 @@ export abstract class Queries {
     return new Rows<T>(() => this.read(call), this.reading);
   }
 
-  /** Runs one or more statements that return no rows. Only an array can have the values for several statements. */
+  /**
+   * Runs one or more statements that return no rows. For several statements, `parameters` must be
+   * an array.
+   */
   async exec(
     sql: string | Sql,
     parameters?: Parameters,
@@ -70,7 +74,10 @@ export abstract class Queries {
     return this.#exec(callOf(bound(sql, parameters), false, options));
   }
 
-  /** Runs any one statement. Returns its rows and the number of changed rows. */
+  /**
+   * Runs a single statement of any kind, and returns its rows and the number of rows that it
+   * changed.
+   */
   async run<T extends object = Row>(
     sql: string | Sql,
     parameters?: Parameters,
@@ -86,17 +93,18 @@ export abstract class Queries {
     return {
       columns,
       values,
-      // RETURNING has one row for each row that the statement has changed.
+      // RETURNING yields one row per changed row.
       rowsAffected: returned === 'changed' ? values.length : 0,
       lastInsertId: undefined,
-      // Programs that read the values do not pay for the objects.
+      // Build the row objects lazily, so that callers that read only the `values` arrays do not pay
+      // for them.
       get rows() {
         return values.map((row) => named(columns, row) as T);
       },
     };
   }
 
-  /** A statement that the server compiles only once for each connection. */
+  /** Returns a prepared statement, which the server compiles only once per connection. */
   prepare<T extends object = Row>(sql: string): Statement<T> {
     return {
       exec: async (parameters = [], options = {}) =>
@@ -121,7 +129,7 @@ export abstract class Queries {
   /** @internal */
   abstract execute(call: Call): Promise<ResponseOf<'result'>>;
   /**
-   * Returns the first rows as soon as they are there.
+   * Resolves as soon as the first batch of rows arrives.
    * @internal
    */
   abstract read(call: Call): Promise<FirstRows>;

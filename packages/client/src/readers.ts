@@ -5,10 +5,12 @@ import { ClientError } from './errors.ts';
 import type { ServerList } from './leader.ts';
 import { SilenceWatch } from './silence-watch.ts';
 
-/** After a failure the leader answers all queries for this time. */
+/** After a read-only connection fails, all reads go to the leader for this long. */
 const PAUSE_MS = 1000;
 
-/** Connections for reads on all servers. When one of them cannot answer, the leader does. */
+/**
+ * A pool of read connections to any server. If one of them fails, reads fall back to the leader.
+ */
 export class Readers {
   readonly #pool: ConnectionPool;
   readonly #silence: SilenceWatch;
@@ -19,7 +21,10 @@ export class Readers {
     this.#silence = SilenceWatch.ofReaders(this.#pool, servers);
   }
 
-  /** Undefined: the leader has to answer. @throws ClientError when the call is over */
+  /**
+   * Returns a read connection, or undefined if the read must go to the leader.
+   * @throws ClientError if the call has timed out or been aborted, or the client is closed
+   */
   async acquire(deadline: Deadline | undefined): Promise<DatabaseConnection | undefined> {
     if (performance.now() < this.#pausedUntil) return undefined;
     try {
@@ -32,7 +37,9 @@ export class Readers {
     }
   }
 
-  /** @param failed the server could not answer: see `ConnectionPool.release` */
+  /**
+   * @param failed whether the server was unable to serve the read (see `ConnectionPool.release`)
+   */
   release(connection: DatabaseConnection, failed: boolean): void {
     if (failed) this.#pause();
     this.#pool.release(connection, failed);

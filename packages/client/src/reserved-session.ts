@@ -8,19 +8,18 @@ import { type Call, Queries } from './queries.ts';
 import { isLeaderGone, partlyExecuted } from './repeating.ts';
 import type { Reading } from './values.ts';
 
-/** What a session gets from the `Database` that it belongs to. */
 interface SessionSettings {
   readonly reading: Reading;
-  /** The limits of a call with these options that begins now. */
+  /** Returns the deadline for a call that starts now with these options. */
   readonly deadlineOf: (options: CallOptions) => Deadline | undefined;
-  /** Gives the closed connection back. */
+  /** Returns the closed connection to the pool. */
   readonly released: () => void;
 }
 
 /**
- * Runs all its statements on one connection, which no other call uses. So transactions that you begin with BEGIN, settings,
- * temporary tables and attached databases stay from call to call. They are gone when the session ends. No statement is repeated
- * after a failure.
+ * A session that runs all its statements on one dedicated connection. Explicit transactions,
+ * settings, temporary tables and attached databases therefore persist between calls, until the
+ * session ends. Failed statements are never retried.
  */
 export class ReservedSession extends Queries {
   readonly #connection: DatabaseConnection;
@@ -34,7 +33,7 @@ export class ReservedSession extends Queries {
     this.#settings = settings;
   }
 
-  /** Ends the session and closes its connection. The server rolls back an open transaction. */
+  /** Ends the session and closes its connection. The server rolls back any open transaction. */
   release(): void {
     if (this.#ended) return;
     this.#ended = true;
@@ -71,7 +70,10 @@ export class ReservedSession extends Queries {
     }
   }
 
-  /** The server may lead again, and would then run later statements without the transaction and the settings. */
+  /**
+   * Closes the connection if its server lost leadership. The server might be reelected, and would
+   * then run later statements without the session's transaction and settings.
+   */
   #failed(error: unknown): void {
     if (isLeaderGone(error)) this.#connection.giveUp('the session has ended with its leader');
   }

@@ -3,12 +3,15 @@ import { fromWire } from './conversions.ts';
 import { batchesOf, type FirstRows, takeBatches } from './first-rows.ts';
 import type { ColumnValue, Reading } from './values.ts';
 
-/** The values of one row by column name. When two columns have the same name, the row has the last one: see `Rows.values`. */
+/**
+ * A row's values, keyed by column name. If two columns share a name, the last one wins. Use
+ * `Rows.values` to get both.
+ */
 export type Row = { [column: string]: ColumnValue };
 
 /**
- * The rows of a query. The query runs when you await the rows, loop over them or call a method, and again each time that you do so.
- * When you leave the loop early, the server stops the query.
+ * The lazy result of a query. The query runs each time you await this object, iterate over it or
+ * call one of its methods. Leaving a loop early interrupts the query.
  */
 export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLike<T[]> {
   readonly #run: () => Promise<FirstRows>;
@@ -26,7 +29,10 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
     }
   }
 
-  /** `await database.query(…)` returns all rows. Without this method it would run nothing, and look as if it had. */
+  /**
+   * Makes this object a thenable, so that `await database.query(…)` returns all rows. Without this
+   * method, the `await` would appear to succeed without running the query.
+   */
   // biome-ignore lint/suspicious/noThenProperty: see above
   then<A = T[], B = never>(
     fulfilled?: ((rows: T[]) => A | PromiseLike<A>) | null,
@@ -35,7 +41,7 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
     return this.all().then(withMethods).then(fulfilled, rejected);
   }
 
-  /** The rows as arrays of values, in the order of the columns. */
+  /** Yields each row as an array of values, in column order. */
   async *values(): AsyncGenerator<ColumnValue[]> {
     for await (const { rows } of batchesOf(this.#run)) {
       for (const row of rows) yield valuesOf(row, this.#reading);
@@ -52,7 +58,7 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
     return all;
   }
 
-  /** The first row, or undefined when there is none. The server stops the query after it. */
+  /** Returns the first row, or undefined if there is none. The rest of the query is cancelled. */
   async first(): Promise<T | undefined> {
     let first: T | undefined;
     await takeBatches(this.#run, ({ columns, rows: [row] }) => {
@@ -62,7 +68,10 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
     return first;
   }
 
-  /** The first value of the first row, for example of `SELECT count(*) …`. Undefined when there is no row. */
+  /**
+   * Returns the first column of the first row, or undefined if there are no rows. Useful for
+   * queries such as `SELECT count(*) …`.
+   */
   async value<V extends ColumnValue = ColumnValue>(): Promise<V | undefined> {
     let first: ColumnValue | undefined;
     await takeBatches(this.#run, ({ rows: [row] }) => {
@@ -74,7 +83,11 @@ export class Rows<T extends object = Row> implements AsyncIterable<T>, PromiseLi
   }
 }
 
-/** Programs call `all` and `first` also on a query that they have awaited, or that an async function has returned. */
+/**
+ * The methods that are added to the array of rows that awaiting a `Rows` object produces. They let
+ * programs still call `all` and `first` on a result that was awaited implicitly, as happens when it
+ * is returned from an async function.
+ */
 const methodsOfAwaited: PropertyDescriptorMap = {
   all: {
     async value(this: readonly unknown[]) {
@@ -127,7 +140,7 @@ export async function tableOf(
 }
 
 /**
- * A row as an object.
+ * Converts a row to an object keyed by column name.
  * @internal
  */
 export function named(columns: readonly string[], values: readonly ColumnValue[]): Row {
@@ -137,7 +150,7 @@ export function named(columns: readonly string[], values: readonly ColumnValue[]
 }
 
 function setColumn(row: Row, name: string, value: ColumnValue): void {
-  // An assignment to this name would set the prototype.
+  // Assigning to `__proto__` would set the prototype instead of creating a property.
   if (name !== '__proto__') row[name] = value;
   else Object.defineProperty(row, name, { value, enumerable: true, writable: true });
 }

@@ -8,7 +8,7 @@ import { Transaction } from './transaction.ts';
 import { rollBack } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
 
-/** The statement that begins a transaction of each mode. */
+/** The BEGIN statement for each transaction mode. */
 const beginOf = {
   deferred: 'BEGIN',
   immediate: 'BEGIN IMMEDIATE',
@@ -16,32 +16,37 @@ const beginOf = {
   concurrent: 'BEGIN CONCURRENT',
 } as const;
 
-/** A transaction that has lost so often takes the write lock. */
+/**
+ * After this many conflicts with other transactions, a transaction is retried while holding the
+ * database's write lock, so that it cannot conflict again.
+ */
 const CONFLICTS_BEFORE_LOCK = 2;
 
-/** How `inTransaction` runs a transaction. */
 export interface TransactionSettings {
   readonly mode: keyof typeof beginOf;
   readonly reading: Reading;
   readonly deadline: Deadline | undefined;
-  /** Undefined: the servers do not remember the outcome. */
+  /**
+   * The id under which the database records whether this transaction committed. Undefined unless
+   * the `exactlyOnce` option is enabled.
+   */
   readonly write: WriteId | undefined;
-  /** Asked when the transaction has lost against another one: whether it runs again. */
+  /** Called after a conflict to decide whether to retry. */
   readonly repeatsAfter: (conflict: ClientError) => boolean;
 }
 
 /**
- * How the function of a transaction ended. An error that it throws goes to the caller, and the transaction does not run again.
- * `inDoubt` is the error of a COMMIT that may have been executed.
+ * The outcome of a transaction. `thrown` is an error from the callback, which is passed to the
+ * caller without a retry. `inDoubt` is the error of a COMMIT that may have been executed.
  */
 export type Outcome<T> =
   { readonly result: T; readonly inDoubt?: unknown } | { readonly thrown: unknown };
 
 /**
- * Begins a transaction and calls `run`. Commits when `run` returns, and rolls back when it throws. A transaction that loses against
- * another one runs again, in the end with the write lock.
- * @throws ClientError `notLeader` when the leader was lost before it got the COMMIT: nothing was executed, so the transaction
- * may run again
+ * Calls `run` in a transaction, which commits when `run` returns and rolls back when it throws. A
+ * transaction that conflicts is retried, eventually with the write lock.
+ * @throws ClientError `notLeader` if the leader was lost before it received the COMMIT, so the
+ * transaction is safe to retry
  */
 export async function inTransaction<T>(
   loan: Loan,
@@ -56,7 +61,10 @@ export async function inTransaction<T>(
   }
 }
 
-/** The transaction has lost, and is rolled back. `thrown` is the error for the caller, which may have wrapped the conflict. */
+/**
+ * Describes a transaction that was rolled back because of a conflict. `thrown` is the error to
+ * report, which differs from `conflict` if the callback wrapped it.
+ */
 interface Loss {
   readonly conflict: ClientError;
   readonly thrown: unknown;
@@ -69,7 +77,8 @@ async function attempt<T>(
 ): Promise<Outcome<T> | Loss> {
   const { connection } = loan;
   await begin(connection, mode, deadline).catch((error: unknown) => {
-    // BEGIN may have run although the call has reached its deadline.
+    // BEGIN may have been executed even though the call timed out or was aborted. Close the
+    // connection, so that no transaction is left open on it.
     if (error instanceof InterruptedError) connection.close();
     throw notExecuted(error);
   });
@@ -108,14 +117,15 @@ async function begin(
   try {
     await connection.exec(beginOf[mode], [], deadline);
   } catch (error) {
-    // C servers and earlier releases have no concurrent transactions. One with the lock has the same results.
+    // C dqlite and older dqlited releases do not support BEGIN CONCURRENT. Fall back to BEGIN
+    // IMMEDIATE, which takes the write lock but gives the same results.
     const isUnknown = error instanceof SqlError && error.message.includes('near "CONCURRENT"');
     if (!isUnknown) throw error;
     await connection.exec(beginOf.immediate, [], deadline);
   }
 }
 
-/** Calls `run` while SQLite refuses every write of the connection. */
+/** Calls `run` with `PRAGMA query_only` enabled on the connection. */
 export async function withoutWrites<T>(
   connection: DatabaseConnection,
   deadline: Deadline | undefined,
@@ -141,7 +151,10 @@ export async function withoutWrites<T>(
   }
 }
 
-/** Waits for the end of a transaction whose result is known. */
+/**
+ * Waits for `commit` and returns `result`, marked as in doubt if the outcome of the commit is
+ * unknown.
+ */
 export async function orInDoubt<T>(
   connection: DatabaseConnection,
   result: T,
@@ -151,7 +164,8 @@ export async function orInDoubt<T>(
     await commit;
     return { result };
   } catch (error) {
-    // The transaction may still be open.
+    // The transaction may still be open after a failed COMMIT, so end it by rolling back or by
+    // closing the connection.
     if (error instanceof SqlError || isConflict(error)) await rollBack(connection);
     else connection.close();
     if (!isInDoubt(error)) throw error;

@@ -13,51 +13,64 @@ import { isLeaderGone, notExecuted, partlyExecuted } from './repeating.ts';
 import { fateOf, isAbort, rollBack } from './transaction-probe.ts';
 
 /**
- * Follows a session that outlives its connections: that of `dqlited sql`, or of a client with one connection. A new connection
- * gets the settings of the old one. A statement that would miss anything else fails: the open transaction, temporary tables, or the
- * values of `last_insert_rowid()` and `changes()`.
+ * Tracks the state of a session that outlives its connections, as in `dqlited sql` or a client with
+ * one connection. Settings are replayed on each new connection. A statement fails if it depends on
+ * state that cannot be restored: the open transaction, temporary tables, or the values of
+ * `last_insert_rowid()` and `changes()`.
  */
 export class SessionState {
   #connection: DatabaseConnection | undefined;
   #savepoints: Savepoints = [];
   #hasWritten = false;
   /**
-   * Why the transaction is gone although the caller has not ended it. Its later statements get this
-   * error, so that they are not committed one by one.
+   * The error that aborted a transaction which the caller still considers open. Later statements
+   * fail with it, so that they are not autocommitted individually.
    */
   #aborted: unknown;
-  /** The error of the last statement, if that was a COMMIT which ended the transaction. A retry gets it again. */
+  /**
+   * The error of the last statement, if it was a failed COMMIT that ended the transaction. Retrying
+   * the COMMIT returns the same error.
+   */
   #failedCommit: unknown;
-  /** The statements that set the settings, by name, in the order in which they ran. */
+  /** The PRAGMA statements to replay, keyed by setting name, in execution order. */
   readonly #settings = new Map<string, string>();
-  /** The connection has something that no other can get. */
+  /** Whether the connection has state that cannot be recreated on another one. */
   #isIrreplaceable = false;
   readonly #setCounters = new Set<Counter>();
-  /** Counters that a lost connection had set, and the present one has not. */
+  /**
+   * The counter functions, such as `changes()`, whose values were lost with an earlier connection.
+   * A counter stays in this set until a statement on the current connection sets it again.
+   */
   readonly #lostCounters = new Set<Counter>();
 
   get inTransaction(): boolean {
     return this.#savepoints.length > 0;
   }
 
-  /** The caller has not ended its transaction, but nothing is left of it. */
+  /** Whether the transaction was rolled back although the caller has not ended it. */
   get isAborted(): boolean {
     return this.#aborted !== undefined;
   }
 
-  /** A transaction is open, and has a statement that may have written. */
+  /** Whether the open transaction, if any, may have written. */
   get hasUncommittedWrites(): boolean {
     return this.inTransaction && this.#hasWritten;
   }
 
-  /** Whether `admit` has to ask the server about this statement when its turn has come. */
+  /**
+   * Returns true if the statement calls a function, such as `last_insert_rowid()`, whose value was
+   * lost with the previous connection. In that case, `admit` may have to query the server just
+   * before the statement runs.
+   */
   missesCounters({ counters }: Effects): boolean {
     return counters.some((counter) => this.#lostCounters.has(counter));
   }
 
   /**
-   * Call this before the session uses a connection. A new one gets the settings.
-   * @throws ClientError once, when the old connection had temporary tables
+   * Call this before each use of a connection. If the connection is new, replays the session's
+   * PRAGMA settings on it.
+   * @throws ClientError if the previous connection had temporary tables, which are now lost. The
+   * error is thrown only once
    */
   async moveTo(connection: DatabaseConnection, limit: Limit): Promise<void> {
     if (connection === this.#connection) return;
@@ -77,7 +90,11 @@ export class SessionState {
     if (!this.inTransaction) throw lost('its temporary tables or attached databases');
   }
 
-  /** Call this before statements are sent. @throws ClientError when they would not do what they would have done on the old connection */
+  /**
+   * Checks that statements can run in the session's current state. Call this before sending them.
+   * @throws ClientError if they would behave differently than they would have on the session's
+   * previous connection, which was lost
+   */
   async admit(statements: readonly Effects[], limit: Limit): Promise<void> {
     if (this.isAborted || this.#failedCommit !== undefined) {
       await this.#admitAfterFailure(statements[0], limit);
@@ -97,13 +114,13 @@ export class SessionState {
     }
   }
 
-  /** Call this with the statements that have succeeded. */
+  /** Records the effects of statements that succeeded. */
   ran(statements: readonly Effects[]): void {
     this.#failedCommit = undefined;
     for (const statement of statements) {
       const { changesRows, control, inserts, setting, temporary } = statement;
       if (this.isAborted && control?.action === 'begin') this.#transactionEnded();
-      // SQLite ignores foreign_keys in a transaction.
+      // SQLite ignores `PRAGMA foreign_keys` inside a transaction.
       if (setting !== undefined && !(this.inTransaction && setting.name === 'foreign_keys')) {
         this.#settings.delete(setting.name);
         this.#settings.set(setting.name, setting.sql);
@@ -120,7 +137,10 @@ export class SessionState {
     }
   }
 
-  /** Of a request that has failed, the statements before the last may have run. Nobody knows which. */
+  /**
+   * Records the effects of a failed request conservatively, by assuming that every statement before
+   * the last may have run.
+   */
   mayHaveRun(statements: readonly Effects[]): void {
     if (statements.length <= 1) return;
     this.#isIrreplaceable ||= statements.some((one) => one.setting ?? one.temporary);
@@ -128,8 +148,9 @@ export class SessionState {
   }
 
   /**
-   * Call this with the statements of a request that has failed. A transaction that the request has begun is rolled back.
-   * @returns the error for the caller. It is `retryable` only if the request may be sent on a new connection
+   * Handles a failed request, and rolls back any transaction that it began.
+   * @returns the error to report, which is `retryable` only if the request can safely be resent on
+   * a new connection
    */
   async failed(statements: readonly Effects[], error: unknown): Promise<unknown> {
     const connection = this.#connection;
@@ -142,7 +163,8 @@ export class SessionState {
       return statements.every(endsWithConnection) ? notExecuted(told) : told;
     }
     if (this.isAborted || this.#failedCommit !== undefined) {
-      // The BEGIN or ROLLBACK may not have run, so the failed transaction has not been replaced.
+      // The request was meant to end the failed transaction or begin a new one, but it failed too.
+      // Roll back, so that the session is in the same state however far the request got.
       await rollBack(connection);
       return told;
     }
@@ -154,7 +176,9 @@ export class SessionState {
     const fate = await fateOf(connection).catch(() => 'open');
     if (fate === 'open') return told;
     const hasCommit = statements.some(({ control }) => commits(this.#savepoints, control));
-    // Servers before 0.3.0 report an abort only once, so their probe finds nothing.
+    // Decide whether the server aborted the transaction from the original error as well as from
+    // `fate`, the result of probing the connection. Servers before release 0.3.0 report an aborted
+    // transaction only once, in the original error, so the probe alone would miss it.
     if (fate === 'aborted' || (isAbort(error) && !hasCommit)) this.#aborted = abortedBy(error);
     else {
       this.#transactionEnded();
@@ -163,7 +187,7 @@ export class SessionState {
     return told;
   }
 
-  /** The error for statements of a transaction that have lost their connection. */
+  /** Returns the error to report when the connection is lost inside a transaction. */
   #lostIn(statements: readonly Effects[], error: unknown): unknown {
     let savepoints = this.#savepoints;
     const ends = statements.some(({ control }) => {
@@ -180,8 +204,9 @@ export class SessionState {
   }
 
   /**
-   * Applies the server's rules for an aborted transaction and a failed COMMIT. The server cannot,
-   * because the connection may be another one, and the probe has ended the transaction there.
+   * Enforces the server's rules for statements that follow an aborted transaction or a failed
+   * COMMIT. The server cannot do so itself, because the connection may have been replaced, or
+   * `fateOf` may already have ended the transaction while probing its state.
    */
   async #admitAfterFailure(first: Effects | undefined, limit: Limit): Promise<void> {
     const control = first?.control;
@@ -199,7 +224,8 @@ export class SessionState {
       this.#failedCommit = undefined;
       return;
     }
-    // The ROLLBACK succeeds only if there is a transaction.
+    // The caller is about to roll back a transaction that no longer exists on the server. Open an
+    // empty one, since the ROLLBACK would otherwise fail.
     await this.#connection?.exec('BEGIN', [], limit).catch((error: unknown) => {
       this.#connection?.close();
       throw notExecuted(error);
@@ -213,7 +239,10 @@ export class SessionState {
     this.#settings.delete('defer_foreign_keys');
   }
 
-  /** An INSERT may have inserted nothing, so only SQLite knows whether the new connection has a rowid of its own. */
+  /**
+   * Checks whether a statement on the session's new connection has set `last_insert_rowid()`. The
+   * server must be asked, because an INSERT that succeeded may still have inserted no rows.
+   */
   async #hasRowid(limit: Limit): Promise<boolean> {
     const query = this.#connection?.query('SELECT last_insert_rowid()', [], limit) ?? [];
     for await (const { rows } of query) {
@@ -226,7 +255,10 @@ export class SessionState {
   }
 }
 
-/** Whether the statement, outside of a transaction, leaves nothing behind when its connection is lost. */
+/**
+ * Returns true if the statement, run outside a transaction, has no effect that outlives its
+ * connection.
+ */
 function endsWithConnection({ control, setting }: Effects): boolean {
   const action = control?.action;
   return (
@@ -234,7 +266,7 @@ function endsWithConnection({ control, setting }: Effects): boolean {
   );
 }
 
-/** The error for the later statements of a transaction that has failed with `cause`. */
+/** Returns the error for subsequent statements in a transaction that `cause` aborted. */
 function abortedBy(cause: unknown): unknown {
   const aborted = errorTable.transactionAborted;
   const wire = cause instanceof ClientError ? cause.wire : undefined;

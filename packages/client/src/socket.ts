@@ -5,8 +5,8 @@ import { ClientError } from './errors.ts';
 import { tlsProblemOf } from './tls-errors.ts';
 
 /**
- * Starts to connect a socket to a server. The socket emits `error`, or `connect` when it is ready, or `secureConnect` if it speaks
- * TLS. The options are for TCP.
+ * Starts connecting to a server. The returned socket emits `error` on failure, or `connect`
+ * (`secureConnect` with TLS) when it is ready. The options apply to TCP.
  */
 export interface Dial {
   (
@@ -15,36 +15,49 @@ export interface Dial {
       readonly noDelay: boolean;
       readonly keepAlive: boolean;
       readonly keepAliveInitialDelay?: number;
-      /** Who reads in this way gets no `data` events. But not every socket can do it. */
+      /**
+       * Reads into a caller-supplied buffer instead of emitting `data` events. Not every socket
+       * supports this.
+       */
       readonly onread?: OnReadOpts;
     },
   ): Socket;
-  /** The user whose name and password are sent first on each connection. */
+  /** The credentials to send at the start of each connection. */
   readonly login?: Login;
 }
 
-/** A user of the servers, and his password. With an empty name the password is a signed token. A server needs none to act for a user. */
+/**
+ * The credentials for logging in. Usually these are a user name and a password; if the name is
+ * empty, `password` holds a signed token. The `actFor` variants are for a server that connects on
+ * behalf of a user, and need no password.
+ */
 export type Login =
   | { readonly user: string; readonly password: string }
   | { readonly kind: 'actFor'; readonly user: string }
   | { readonly kind: 'actForToken'; readonly grant: string };
 
-/** Connects with `dial`, and logs in. */
+/** Returns a dialer that connects with `dial` and then logs in. */
 export function dialWithLogin(dial: Dial, login: Login): Dial {
   return Object.assign((...how: Parameters<Dial>) => dial(...how), { login });
 }
 
-/** Before version 22, Node.js adds zeros to the name of an abstract unix socket. For the kernel that is another name. */
+/**
+ * Before version 22, Node.js pads abstract Unix socket names with zeros, and the kernel treats the
+ * padded name as a different one.
+ */
 const changesNames = Number(process.versions.node.split('.')[0]) < 22;
 
 let abstractDial: Dial | undefined;
 
-/** Names the way to abstract unix sockets where Node.js has none. The package `dqlited` has one, in its addon. */
+/**
+ * Registers a dialer for abstract Unix sockets, for Node.js versions that cannot connect to them.
+ * The `dqlited` package provides one through its addon.
+ */
 export function useAbstractDial(dial: Dial): void {
   abstractDial = dial;
 }
 
-/** Connects in plain text. */
+/** Connects without TLS. */
 export const dialWithNode: Dial = (endpoint, options) => {
   if (!('path' in endpoint)) return connect({ ...endpoint, ...options });
   if (!changesNames) return connect({ ...endpoint, onread: options.onread });
@@ -54,13 +67,17 @@ export const dialWithNode: Dial = (endpoint, options) => {
   );
 };
 
-/** Calls `received` with the bytes that arrive. */
+/** A callback for received data. */
 export type Receive = (bytes: Buffer) => void;
 
-/** All sockets read into this memory. */
+/** The read buffer shared by all sockets. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** By default Node.js allocates 64 KiB for each read and shrinks them afterwards, which takes as long as the rest of the read. */
+/**
+ * Returns the `onread` option that makes a socket read into `readBuffer`, which all sockets share.
+ * By default, Node.js allocates 64 KiB per read and then shrinks it, which takes as long as the
+ * rest of the read.
+ */
 function readInto(received: Receive): OnReadOpts {
   const callback = (count: number): boolean => {
     const bytes = Buffer.allocUnsafe(count);
@@ -72,10 +89,11 @@ function readInto(received: Receive): OnReadOpts {
 }
 
 /**
- * Connects to a server. Data is sent without delay.
+ * Connects to a server, with Nagle's algorithm disabled.
  * @param dial opens the socket. The default uses `net.connect`
- * @param received gets the bytes that arrive, until the caller pauses the socket. Undefined: the socket emits `data`
- * @throws ClientError, which is retryable when the server has refused the connection
+ * @param received receives data unless the socket is paused. If omitted, the socket emits `data`
+ * events
+ * @throws ClientError, which is retryable if the server refused the connection
  */
 export async function openSocket(
   address: string,
@@ -123,7 +141,7 @@ function startDialling(address: string, dial: Dial, received: Receive | undefine
   }
 }
 
-/** Errors of the operating system that mean: there was no connection. */
+/** The system errors that mean that the connection was never established. */
 const refusals: { readonly [code: string]: string } = {
   ECONNREFUSED: 'connection refused',
   ENOENT: 'there is no such socket',
@@ -133,17 +151,21 @@ const refusals: { readonly [code: string]: string } = {
   ENETUNREACH: 'the network is unreachable',
 };
 
-/** Why there was no connection. Undefined when `error` is another error. */
+/** Describes why a connection could not be established. Returns undefined for any other error. */
 export function refusalOf(error: unknown): string | undefined {
   const cause = error instanceof ClientError ? error.cause : undefined;
   return refusals[(cause as NodeJS.ErrnoException | undefined)?.code ?? ''];
 }
 
-/** The error for a connection that failed. It is retryable when there was no connection: then nothing was sent. */
+/**
+ * Wraps a socket error. The result is retryable if the connection was never established, because
+ * nothing was sent.
+ */
 export function connectionError(address: string, cause: NodeJS.ErrnoException): ClientError {
   const tlsProblem = tlsProblemOf(cause);
   if (tlsProblem !== undefined) {
-    // A server that stops hangs up, too. In all other cases both ends must first be set up for each other.
+    // A reset may just mean that the server is shutting down, so it is retryable. Any other TLS
+    // failure is a configuration error.
     const code = cause.code === 'ECONNRESET' ? 'connection' : 'misuse';
     const retryable = code === 'connection';
     return new ClientError(code, `TLS with ${address}: ${tlsProblem}`, { retryable, cause });
@@ -153,7 +175,7 @@ export function connectionError(address: string, cause: NodeJS.ErrnoException): 
   return new ClientError('connection', message, { retryable: refusal !== undefined, cause });
 }
 
-/** The event with which a socket tells that it is ready. */
+/** Returns the name of the event that the socket emits when it is ready. */
 export function readyEventOf(socket: object): 'connect' | 'secureConnect' {
   return 'encrypted' in socket ? 'secureConnect' : 'connect';
 }

@@ -1,10 +1,13 @@
 import { ClientError } from './errors.ts';
 import type { Parameter } from './values.ts';
 
-/** What may stand in the template `sql`: a value, a list of values for IN, or a part of a statement that `sql` has made. */
+/**
+ * A value that can be interpolated into the `sql` template: a parameter, a list of parameters for
+ * IN, or another `sql` fragment.
+ */
 export type SqlPart = Parameter | Sql | readonly Parameter[];
 
-/** A statement with its values, or a part of one: see `sql`. */
+/** A statement or fragment together with its parameters. See `sql`. */
 export class Sql {
   readonly text: string;
   readonly parameters: readonly Parameter[];
@@ -17,11 +20,12 @@ export class Sql {
 }
 
 /**
- * A statement in a template. Each value becomes a parameter, and never a part of the SQL text, so nobody can inject SQL:
+ * A template tag for statements. Each interpolated value is bound as a parameter and never spliced
+ * into the SQL text, which prevents SQL injection:
  *
  *     sql`SELECT * FROM notes WHERE author = ${name} AND id IN ${[1, 2, 3]}`
  *
- * Another `sql` in the template is inserted with its values.
+ * A nested `sql` fragment is inlined along with its parameters.
  */
 export function sql(texts: TemplateStringsArray, ...parts: readonly SqlPart[]): Sql {
   if (!Array.isArray(texts) || !('raw' in texts)) {
@@ -33,14 +37,17 @@ export function sql(texts: TemplateStringsArray, ...parts: readonly SqlPart[]): 
   return joined(texts, parts);
 }
 
-/** A name of a table or a column: `sql.id('notes', 'text')` is "notes"."text". */
+/**
+ * Quotes a table or column name. For example, `sql.id('notes', 'text')` produces "notes"."text".
+ */
 sql.id = (...names: readonly string[]): Sql => {
   return new Sql(names.map((name) => `"${name.replaceAll('"', '""')}"`).join('.'), []);
 };
 
 /**
- * Columns and values of new rows: sql`INSERT INTO notes ${sql.values([{ text: 'a' }, { text: 'b' }])}`. All rows have the columns of
- * the first.
+ * Builds the column list and VALUES clause of an INSERT. The first row determines the columns.
+ *
+ *     sql`INSERT INTO notes ${sql.values([{ text: 'a' }, { text: 'b' }])}`
  */
 sql.values = (rows: readonly { readonly [column: string]: Parameter }[]): Sql => {
   const columns = Object.keys(rows[0] ?? {});

@@ -2,20 +2,20 @@ import { baseCode, extendedCode } from '../../../src/base/sqlite-code-names.ts';
 import { type BusyError, ClientError, type SqlError } from './errors.ts';
 
 /**
- * An error of SQLite with the names that `sqlite3` and `@libsql/client` give it, because users of Drizzle and Knex compare these. `cause`
- * is the error of this client.
+ * A SQLite error with the properties that `sqlite3` and `@libsql/client` provide, which Drizzle and
+ * Knex users check. `cause` is the original `ClientError`.
  */
 class SqliteError extends Error {
   override readonly name = 'SqliteError';
-  /** For example SQLITE_CONSTRAINT. */
+  /** The primary result code, such as SQLITE_CONSTRAINT. */
   readonly code: string;
-  /** For example SQLITE_CONSTRAINT_UNIQUE. */
+  /** The extended result code, such as SQLITE_CONSTRAINT_UNIQUE. */
   readonly extendedCode: string;
-  /** The number of `code`. */
+  /** The numeric value of `code`. */
   readonly errno: number;
-  /** The number of `extendedCode`. */
+  /** The numeric value of `extendedCode`. */
   readonly rawCode: number;
-  /** True when nothing was executed and another attempt may succeed. */
+  /** True if nothing was executed and a retry may succeed. */
   readonly retryable: boolean;
 
   constructor(cause: SqlError | BusyError, wire: number) {
@@ -28,7 +28,7 @@ class SqliteError extends Error {
   }
 }
 
-/** Waits for a statement. If SQLite refuses it, the error has the names of SQLite. */
+/** Awaits a statement's result, and rethrows SQL and busy errors as `SqliteError`. */
 export async function withSqliteErrors<T>(result: Promise<T>): Promise<T> {
   try {
     return await result;

@@ -3,7 +3,7 @@ import { ClientError } from './errors.ts';
 import type { SubscriptionOptions } from './options.ts';
 import type { Source } from './subscription.ts';
 
-/** The running subscriptions of a `Database`. */
+/** Tracks the active subscriptions of a `Database`. */
 export class Subscriptions {
   readonly #source: Omit<Source, 'signal'>;
   readonly #running = new Set<AbortController>();
@@ -13,7 +13,10 @@ export class Subscriptions {
     this.#source = source;
   }
 
-  /** The items of `produce`, which begins with the loop. The loop ends without an error when the database is closed. */
+  /**
+   * Yields the items of `produce`, which is not called until iteration starts. Iteration ends
+   * without an error when the database is closed.
+   */
   start<T>(
     options: SubscriptionOptions,
     produce: (source: Source) => AsyncIterable<T>,
@@ -21,7 +24,8 @@ export class Subscriptions {
     const ending = new AbortController();
     const items = this.#run(options, ending, produce);
     const finish = items.return.bind(items);
-    // A generator would first wait for its next item, which may never come.
+    // Abort first, because a generator's `return` waits for the pending item, which may never
+    // arrive.
     items.return = (value) => {
       ending.abort();
       return finish(value);

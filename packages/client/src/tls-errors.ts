@@ -1,7 +1,7 @@
-/** A server of dqlited without a certificate answers with this alert. */
+/** The alert that a dqlited server sends if it has no certificate. */
 const HANDSHAKE_FAILURE = 'ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE';
 
-/** The meaning of errors of OpenSSL and Node.js. */
+/** Readable explanations of OpenSSL and Node.js error codes. */
 const meanings: { readonly [code: string]: string } = {
   ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED: 'the server needs a certificate of the client',
   ERR_SSL_TLSV1_ALERT_UNKNOWN_CA:
@@ -12,10 +12,11 @@ const meanings: { readonly [code: string]: string } = {
   CERT_NOT_YET_VALID: 'the certificate of the server is not valid yet: compare the clocks',
 };
 
-/** Whether a handshake has failed because the server does not speak TLS. */
+/** Returns true if the handshake failed because the server does not speak TLS. */
 export function refusesTls({ code, message }: NodeJS.ErrnoException): boolean {
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === HANDSHAKE_FAILURE) return true;
-  // Node.js uses this code, with a text of its own, when the other end hangs up during the handshake.
+  // If the peer disconnects during the handshake, Node.js reports ECONNRESET with a message that
+  // contains "before secure".
   return code === 'ECONNRESET' && /before secure/.test(message);
 }
 
@@ -28,14 +29,14 @@ const foreignAuthority = [
   'CERT_SIGNATURE_FAILURE',
 ];
 
-/** The reason why TLS has refused a connection. Undefined when a connection has failed for another reason. */
+/** Describes a TLS failure. Returns undefined if the error is unrelated to TLS. */
 export function tlsProblemOf(error: NodeJS.ErrnoException): string | undefined {
   const { code = '', message } = error;
   if (refusesTls(error)) return 'the server does not speak TLS';
   if (foreignAuthority.includes(code)) {
     return 'the certificate of the server is signed by a CA that this client does not trust';
   }
-  // `reason` is the short form of the messages of OpenSSL.
+  // `reason` is the short form of OpenSSL's error message.
   const { reason } = error as { reason?: string };
   return meanings[code] ?? reason ?? (code.startsWith('ERR_TLS') ? message : undefined);
 }

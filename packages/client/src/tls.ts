@@ -6,26 +6,26 @@ import { ClientError } from './errors.ts';
 import type { TlsOptions, TlsPaths } from './options.ts';
 import type { Dial } from './socket.ts';
 
-/** Loaded with the first TLS connection, because it takes time and memory. */
+/** Loads Node's TLS and crypto modules on demand, because they cost startup time and memory. */
 const load = () => ({
   tls: process.getBuiltinModule('node:tls'),
   crypto: process.getBuiltinModule('node:crypto'),
 });
 
-/** More settings of a connection. Only servers use them. */
+/** Additional connection settings, used only by servers. */
 export interface TlsDialSettings {
-  /** Tells the other end what will be spoken on the connection (ALPN). */
+  /** The application protocol to negotiate through ALPN. */
   readonly protocol?: string;
 }
 
 /**
- * Returns a function that connects with `dial`, and speaks TLS on the connection. The socket emits `secureConnect` when it is
- * ready.
+ * Returns a dialer that wraps `dial` in TLS. Its sockets emit `secureConnect` when they are ready.
  *
- * The certificate of the server must be signed by a CA in `options.ca`. It must also have one of two names: the first DNS name in
- * the certificate of this client, or the host in the address. The first is the rule of go-dqlite, where all certificates of a
- * cluster begin with a common name.
- * @throws ClientError `misuse` when certificate or key cannot be used
+ * The server's certificate must be signed by a CA in `options.ca`. It must also be valid for one of
+ * two names: the host in the server's address, or the first DNS name in the client's own
+ * certificate. The latter is accepted for compatibility with go-dqlite, where all certificates of a
+ * cluster have the same first DNS name.
+ * @throws ClientError `misuse` if the certificate or key is invalid
  */
 export function dialWithTls(
   dial: Dial,
@@ -34,7 +34,7 @@ export function dialWithTls(
 ): Dial {
   const { tls } = load();
   let credentials = credentialsOf(options);
-  // TLS reads the socket by itself.
+  // Drop `onread`, because the TLS layer reads from the socket itself.
   return (endpoint, { onread: _, ...tcpOptions }) => {
     credentials = renewed(credentials);
     const { commonName, secureContext } = credentials;
@@ -55,7 +55,7 @@ export function dialWithTls(
   };
 }
 
-/** Reads the texts for `dialWithTls`, which will then follow changes of the files. */
+/** Reads the PEM files for `dialWithTls`, which will pick up later changes to them. */
 export function readTlsFiles(files: TlsPaths): TlsOptions {
   const { readFileSync } = process.getBuiltinModule('node:fs');
   const textOf = (path: string): string => textOfFile(readFileSync(path));
@@ -64,14 +64,14 @@ export function readTlsFiles(files: TlsPaths): TlsOptions {
   return { ca, cert: textOf(files.cert), key: textOf(files.key), files };
 }
 
-/** Options in the form in which connections use them. */
+/** The TLS options, parsed and ready for use by connections. */
 interface Credentials {
   readonly options: TlsOptions;
   readonly secureContext: SecureContext;
   readonly commonName: string | undefined;
 }
 
-/** @throws ClientError `misuse` when certificate or key cannot be used */
+/** @throws ClientError `misuse` if the certificate or key is invalid */
 function credentialsOf(options: TlsOptions): Credentials {
   const { tls, crypto } = load();
   const { ca, cert, key } = options;
@@ -88,8 +88,8 @@ function credentialsOf(options: TlsOptions): Credentials {
 }
 
 /**
- * The credentials that are in the files now. While the files are being replaced they may be
- * missing, incomplete or mismatched, and then the previous credentials stay in use.
+ * Reloads the credentials from their files. During a rotation the files may be missing, incomplete
+ * or mismatched, in which case the previous credentials stay in use.
  */
 function renewed(previous: Credentials): Credentials {
   const { ca, cert, files, key } = previous.options;
@@ -97,7 +97,8 @@ function renewed(previous: Credentials): Credentials {
   try {
     const now = readTlsFiles(files);
     const isSame = now.ca === ca && now.cert === cert && now.key === key;
-    // OpenSSL takes a text without a certificate for an empty list of CAs.
+    // Check that the CA file contains a certificate, because OpenSSL would accept a truncated file
+    // as an empty CA list.
     const hasAuthority = String(now.ca).includes('-----END CERTIFICATE-----');
     return isSame || !hasAuthority || now.key === '' ? previous : credentialsOf(now);
   } catch {
@@ -105,7 +106,7 @@ function renewed(previous: Credentials): Credentials {
   }
 }
 
-/** The first DNS name of a certificate. */
+/** Returns the first DNS name in a certificate's subjectAltName. */
 function firstDnsName({ subjectAltName }: X509Certificate): string | undefined {
   return /(?:^|, )DNS:([^,]+)/.exec(subjectAltName ?? '')?.[1];
 }

@@ -3,22 +3,25 @@ import type { DatabaseConnection } from './database-connection.ts';
 import { Deadline } from './deadline.ts';
 import { ClientError, SqlError } from './errors.ts';
 
-/** When the server does not answer in this time, the connection closes. That rolls back, too. */
+/**
+ * The timeout for the statements that probe or roll back a transaction. If it expires, the
+ * connection is closed, which makes the server roll the transaction back.
+ */
 const ANSWER_TIMEOUT_MS = 5000;
 
 /**
- * What has become of a transaction after a statement has failed.
- * - `open`: only the statement has failed.
- * - `ended`: SQLite has rolled back by itself, as it does for ON CONFLICT ROLLBACK, or a COMMIT has failed.
- * - `aborted`: the server has rolled back, and the rest of the transaction must not run.
+ * The state of a transaction after one of its statements has failed:
+ * - `open`: only the statement failed.
+ * - `ended`: SQLite rolled back automatically, as for ON CONFLICT ROLLBACK, or a COMMIT failed.
+ * - `aborted`: the server rolled back, and the rest of the transaction must not run.
  */
 export type Fate = 'open' | 'ended' | 'aborted';
 
 /**
- * Finds out the fate of a transaction, which the protocol does not tell. The query of the probe
- * fails in an aborted transaction, and its BEGIN fails in an open one, on every server. Unless the
- * transaction is open, the connection has none afterwards.
- * @throws ClientError when the server does not tell. The connection is closed then
+ * Probes the state of a transaction, which the protocol does not report. The probe is a SELECT,
+ * which fails in an aborted transaction, and a BEGIN, which fails in an open one. This works with
+ * any server. Unless the result is `open`, the connection is left without a transaction.
+ * @throws ClientError if the probe is inconclusive, after closing the connection
  */
 export async function fateOf(connection: DatabaseConnection): Promise<Fate> {
   let fate: Fate = 'ended';
@@ -37,13 +40,13 @@ export async function fateOf(connection: DatabaseConnection): Promise<Fate> {
   return fate;
 }
 
-/** Whether the server gives this error for a transaction that it has rolled back itself. */
+/** Returns true if the error means that the server itself rolled back the transaction. */
 export function isAbort(error: unknown): boolean {
   if (isRefusal(error, errorTable.transactionAborted.message)) return true;
   return error instanceof ClientError && (error.wire === abortCode || error.code === 'busy');
 }
 
-/** Leaves the connection without a transaction, or closed. This never fails. */
+/** Rolls back any open transaction, or closes the connection if that fails. Never rejects. */
 export async function rollBack(connection: DatabaseConnection): Promise<void> {
   if (!connection.usable) return;
   try {

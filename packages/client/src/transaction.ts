@@ -9,15 +9,24 @@ import type { Loan } from './sharing.ts';
 import { fateOf, isAbort } from './transaction-probe.ts';
 import type { Reading } from './values.ts';
 
-/** Runs statements in one transaction, until the function that got the transaction ends. */
+/**
+ * Runs statements within one transaction. It is valid only until the transaction's callback
+ * completes.
+ */
 export class Transaction extends Queries {
   readonly #loan: Loan;
   readonly #deadline: Deadline | undefined;
-  /** The errors of the statements. The function of the transaction may throw other errors. */
+  /** The errors thrown by statements, as opposed to those that the callback throws on its own. */
   readonly #failures = new Set<unknown>();
-  /** The error of the last statement, which may have ended the transaction. */
+  /**
+   * The error of the last statement, if it failed and the client has not yet checked whether that
+   * failure ended the transaction.
+   */
   #unchecked: unknown;
-  /** Rejects when the transaction is gone. Without it, later statements would be committed one by one. */
+  /**
+   * The check, made after a statement fails, that the transaction is still open. The promise
+   * rejects if it is not. Without this check, later statements would be autocommitted individually.
+   */
   #check: Promise<void> | undefined;
   #savepoints = 0;
   #ended = false;
@@ -30,8 +39,8 @@ export class Transaction extends Queries {
   }
 
   /**
-   * Calls `run`. When it throws, only what it has done is rolled back, and the error is thrown again. Catch it to go on with the
-   * transaction.
+   * Calls `run` inside a savepoint. If it throws, only its changes are rolled back and the error is
+   * rethrown. Catch the error to continue the transaction.
    */
   async savepoint<T>(run: () => Promise<T>): Promise<T> {
     const name = `dqlited_${++this.#savepoints}`;
@@ -41,7 +50,7 @@ export class Transaction extends Queries {
       await this.exec(`RELEASE ${name}`);
       return result;
     } catch (error) {
-      // Without the transaction there is nothing to roll back, and `error` tells more than the error of the attempt.
+      // If the transaction is gone, there is nothing to roll back, and trying would mask `error`.
       const isOpen = await this.expectOpen().then(
         () => true,
         () => false,
@@ -52,7 +61,8 @@ export class Transaction extends Queries {
   }
 
   /**
-   * The error of the statement that lost the leader, if `error` is this error or has it as its cause.
+   * If `error` or its cause comes from a statement that failed because the leader was lost, returns
+   * that failure as a `notLeader` error.
    * @internal
    */
   lostServerIn(error: unknown): ClientError | undefined {
@@ -61,7 +71,8 @@ export class Transaction extends Queries {
   }
 
   /**
-   * The error of a statement, if `error` is one or has one as its cause.
+   * Returns `error` or its cause, whichever was thrown by a statement of this transaction, or else
+   * undefined.
    * @internal
    */
   failureIn(error: unknown): unknown {
@@ -75,7 +86,7 @@ export class Transaction extends Queries {
   }
 
   /**
-   * @throws ClientError when a statement that has failed has ended the transaction
+   * @throws ClientError if a failed statement has ended the transaction
    * @internal
    */
   async expectOpen(): Promise<void> {
@@ -118,7 +129,7 @@ export class Transaction extends Queries {
   #failed(error: unknown): void {
     if (error === undefined) return;
     this.#failures.add(error);
-    // The client has not sent a statement that it calls a misuse.
+    // A statement rejected as `misuse` was never sent, so it cannot have ended the transaction.
     if (!(error instanceof ClientError && error.code === 'misuse')) this.#unchecked = error;
   }
 

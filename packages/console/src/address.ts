@@ -1,12 +1,12 @@
 import { useEffect, useState } from 'preact/hooks';
 
-/** The page's address behind the `#`: `/databases/shop/orders?page=2`. */
+/** The current route, parsed from a URL fragment such as `#/databases/shop/orders?page=2`. */
 export interface Address {
   readonly parts: readonly string[];
   readonly parameters: URLSearchParams;
 }
 
-/** The link to a page. */
+/** Builds a link to a page. */
 export function addressOf(...parts: readonly string[]): string {
   return `#/${parts.map(encodeURIComponent).join('/')}`;
 }
@@ -22,7 +22,9 @@ export function useAddress(): Address {
   return address;
 }
 
-/** Changes the parameters of the present page, without a step in the browser's history. */
+/**
+ * Replaces the current page's query parameters without adding an entry to the browser's history.
+ */
 export function setParameters(parameters: URLSearchParams): void {
   const [path] = location.hash.split('?');
   history.replaceState(null, '', parameters.size === 0 ? path : `${path}?${parameters}`);

@@ -2,7 +2,10 @@ import { distinctNames } from '../../../src/formats/distinct-names.ts';
 import { byteOrderMark, looksLikeFormula } from '../../../src/formats/spreadsheet.ts';
 import { type Cell, type Result, textOf } from './sql.ts';
 
-/** People open this file in a spreadsheet, so a text never becomes a formula. Numbers stay numbers. */
+/**
+ * Exports rows as CSV that is safe to open in a spreadsheet. Strings are never interpreted as
+ * formulas, and numbers remain numbers.
+ */
 export function csvOf({ cols }: Result, rows: Result['rows']): string {
   const header = cols.map(({ name }) => textField(name ?? ''));
   const lines = [header, ...rows.map((row) => row.map(field))];
@@ -15,14 +18,20 @@ function field(cell: Cell): string {
   return cell.type !== 'text' && Number.isFinite(Number(text)) ? text : textField(text);
 }
 
-/** In many countries spreadsheets split fields at semicolons and tabs, too. */
+/**
+ * Quotes a string if necessary. In many locales, spreadsheets also treat semicolons and tabs as
+ * delimiters.
+ */
 function textField(text: string): string {
   const prefix = looksLikeFormula(text) ? "'" : '';
   const isPlain = prefix === '' && text !== '' && !/[",;\t\r\n]/.test(text);
   return isPlain ? text : `"${prefix}${text.replaceAll('"', '""')}"`;
 }
 
-/** Integers that a number would round are texts. An object of JavaScript would move columns that are named like numbers to the front. */
+/**
+ * Exports rows as JSON, with strings for integers that a double cannot represent. The objects are
+ * serialized by hand, because JavaScript would move integer-like keys to the front.
+ */
 export function jsonOf({ cols }: Result, rows: Result['rows']): string {
   const names = distinctNames(cols.map(({ name }, i) => name ?? `column ${i + 1}`));
   const objects = rows.map((row) => {

@@ -1,10 +1,10 @@
-/** `1,234`, or `12.3` for small numbers. */
+/** Formats a number as `1,234`, or with one decimal if it is a fraction below 10. */
 export function number(value: number): string {
   const digits = value > 0 && value < 10 && !Number.isInteger(value) ? 1 : 0;
   return value.toLocaleString('en-US', { maximumFractionDigits: digits });
 }
 
-/** `12 kB` */
+/** Formats a size, such as `12 kB`. */
 export function bytes(value: number): string {
   const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   let [size, unit] = [value, 0];
@@ -15,7 +15,7 @@ export function bytes(value: number): string {
   return `${size < 10 && unit > 0 ? size.toFixed(1) : Math.round(size)} ${units[unit]}`;
 }
 
-/** `0.12 ms`, `34 ms`, `5.6 s`, `7 min`, `8 h` or `9 days`. */
+/** Formats a duration, such as `0.12 ms`, `34 ms`, `5.6 s`, `7 min`, `8 h` or `9 days`. */
 export function time(ms: number | undefined): string {
   if (ms === undefined) return '–';
   if (ms === 0) return '0 ms';
@@ -28,7 +28,7 @@ export function time(ms: number | undefined): string {
     : `${Math.round(ms / 86_400_000)} days`;
 }
 
-/** `14:05:09`, with the date if it is not today. */
+/** Formats a timestamp as `14:05:09`, preceded by the date unless it is today. */
 export function clock(at: number): string {
   const date = new Date(at);
   const day =
@@ -36,12 +36,12 @@ export function clock(at: number): string {
   return `${day}${date.toLocaleTimeString([], { hour12: false })}`;
 }
 
-/** `1 server`, `2 servers` */
+/** Formats a count with a singular or plural noun, such as `1 server` or `2 servers`. */
 export function counted(count: number, thing: string): string {
   return `${number(count)} ${thing}${count === 1 ? '' : 's'}`;
 }
 
-/** The fields of a line of the log in words: `server 3, from spare, to voter`. */
+/** Formats a log entry's fields as readable text, such as `server 3, from spare, to voter`. */
 export function details(fields: string): string {
   return Object.entries(Object(JSON.parse(fields)))
     .filter(([name, value]) => name !== 'audit' && value !== '')

@@ -8,14 +8,19 @@ interface Line {
   readonly error?: { readonly code: string; readonly message: string };
 }
 
-/** The server sends a heartbeat this often, but only while it knows that the last result is current. */
+/**
+ * The server sends a heartbeat this often, but only while it knows that the last result is current.
+ */
 export const HEARTBEAT_MS = 500;
-/** A server that has lost its power never closes the connection, so a silent one is given up after this time. */
+/**
+ * How long to wait for data before abandoning the connection. A server that loses power never
+ * closes it.
+ */
 const SILENCE_MS = 20_000;
 
 /**
- * Yields the rows of a SELECT, and again whenever they change. Only an error ends it.
- * @param onHeard called whenever the server has sent something, be it only a heartbeat
+ * Yields the rows of a SELECT, and yields them again whenever they change. Ends only by throwing.
+ * @param onHeard called whenever data arrives from the server, including heartbeats
  * @throws RequestFailed
  */
 export async function* liveRows(
@@ -57,7 +62,10 @@ export async function* liveRows(
   }
 }
 
-/** An integer keeps its digits, and a float is written so that it stays one. */
+/**
+ * Encodes a parameter as JSON. Integers keep all their digits. Floats are written with an exponent,
+ * so that the server does not mistake a whole-numbered float for an integer.
+ */
 function jsonOf(cell: Cell): string {
   switch (cell.type) {
     case 'null':

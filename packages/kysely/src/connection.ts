@@ -2,8 +2,8 @@ import { CompiledQuery, type DatabaseConnection, type QueryResult } from 'kysely
 import type { DqliteDatabase, Parameter, Queries, RunResult, Session } from './database.ts';
 
 /**
- * The queries that begin and end a transaction. They pass through `executeQuery`, so that they are in the log of Kysely. `begin` gets the
- * write lock at once, `beginReading` none.
+ * The transaction control queries. They go through `executeQuery`, so that they appear in Kysely's
+ * log. `begin` takes the write lock immediately, and `beginReading` takes no lock.
  */
 export const control = {
   begin: CompiledQuery.raw('begin'),
@@ -12,7 +12,7 @@ export const control = {
   rollback: CompiledQuery.raw('rollback'),
 };
 
-/** How a transaction of Kysely ends. */
+/** How Kysely ends a transaction. */
 type Ending = 'commit' | 'rollBack';
 
 /** A transaction that Kysely has begun. */
@@ -22,18 +22,18 @@ interface Open {
   readonly ended: Promise<unknown>;
 }
 
-/** Thrown to roll back a transaction. */
+/** A sentinel error, thrown inside a transaction's callback to make the transaction roll back. */
 const rolledBack = new Error('rolled back');
 
 /**
- * What Kysely takes for a connection. A query outside of a transaction uses any connection of the client, so it goes on when the leader
- * changes.
+ * A virtual connection for Kysely. Outside a transaction, a query runs on any of the client's
+ * connections, and so survives a leader change.
  */
 export class DqliteConnection implements DatabaseConnection {
   readonly #database: DqliteDatabase;
   #open: Open | undefined;
   #session: Session | undefined;
-  /** The end of the last query of the transaction or session. */
+  /** Resolves when the last queued query of the transaction or session completes. */
   #lastEnd: Promise<void> = Promise.resolve();
 
   constructor(database: DqliteDatabase) {
@@ -73,14 +73,19 @@ export class DqliteConnection implements DatabaseConnection {
     try {
       return await this.#database.run<R>(sql, values, { isolated: true });
     } catch (error) {
-      // The statement changes its connection for those that follow, for example a PRAGMA.
+      // Outside a session, the client rejects statements that change connection state, such as a
+      // PRAGMA, with the code `misuse`. Rerun such a statement in a session, which has a dedicated
+      // connection.
       if ((error as { code?: string }).code !== 'misuse') throw error;
       this.#session = await this.#database.reserve();
       return this.#runInTurn(sql, values);
     }
   }
 
-  /** Programs start several queries of a transaction at the same time. They have one connection. */
+  /**
+   * Serializes queries, because programs may issue several concurrently on a transaction's single
+   * connection.
+   */
   async #runInTurn<R extends object>(sql: string, values: Parameter[]): Promise<RunResult<R>> {
     const before = this.#lastEnd;
     let end = () => {};
@@ -108,7 +113,7 @@ export class DqliteConnection implements DatabaseConnection {
     if (rows.length > 0) yield { rows };
   }
 
-  /** Resolves when the transaction has begun. */
+  /** Resolves once the transaction has begun. */
   async #begin(mode: 'immediate' | 'deferred'): Promise<void> {
     if (this.#session !== undefined) {
       await this.#session.run(mode === 'deferred' ? 'BEGIN' : 'BEGIN IMMEDIATE', []);
@@ -123,14 +128,15 @@ export class DqliteConnection implements DatabaseConnection {
           });
           if (ending === 'rollBack') throw rolledBack;
         },
-        // Kysely has given the queries of the transaction already, and cannot give them again.
+        // The client cannot retry this transaction, because Kysely sends its queries one by one and
+        // there is no callback to rerun.
         { mode, readOnly: mode === 'deferred', repeat: false },
       );
       ended.catch(failed);
     });
   }
 
-  /** Kysely does not use the connection any more. */
+  /** Called when Kysely is done with the connection. */
   release(): void {
     this.#session?.release();
   }
@@ -140,7 +146,8 @@ export class DqliteConnection implements DatabaseConnection {
     this.#open = undefined;
     if (open === undefined) {
       await this.#session?.run(ending === 'commit' ? 'COMMIT' : 'ROLLBACK', []).catch((error) => {
-        // Kysely also rolls back after a COMMIT that has lost, and would tell this error in place of the conflict.
+        // Kysely also rolls back after a COMMIT has failed with a conflict. Ignore the resulting
+        // error, which would mask the conflict.
         if (ending === 'commit' || !/no transaction is active/.test(error.message)) throw error;
       });
     }

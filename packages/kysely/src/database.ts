@@ -1,4 +1,4 @@
-/** A value for a `?`. */
+/** A value to bind to a `?` parameter. */
 export type Parameter = null | undefined | boolean | number | bigint | string | Date | Uint8Array;
 
 /** The result of a query. */
@@ -8,7 +8,7 @@ export interface RunResult<T extends object> {
   readonly lastInsertId: number | bigint | undefined;
 }
 
-/** What runs the queries. */
+/** The query methods shared by databases, transactions and sessions. */
 export interface Queries {
   run<T extends object>(
     sql: string,
@@ -18,12 +18,15 @@ export interface Queries {
   query<T extends object>(sql: string, parameters: readonly Parameter[]): AsyncIterable<T>;
 }
 
-/** A connection of its own. */
+/** A session with a dedicated connection. */
 export interface Session extends Queries {
   release(): void;
 }
 
-/** What the dialect needs of a `Database`, whether it comes from `@dqlited/client`, from `dqlited` or from `dqlited/server`. */
+/**
+ * The subset of `Database` that the dialect needs. The object may come from `@dqlited/client`,
+ * `dqlited` or `dqlited/server`.
+ */
 export interface DqliteDatabase extends Queries {
   transaction<T>(
     run: (transaction: Queries) => Promise<T>,

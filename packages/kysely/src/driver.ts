@@ -2,7 +2,7 @@ import { CompiledQuery, type Driver, type TransactionSettings } from 'kysely';
 import { control, DqliteConnection } from './connection.ts';
 import type { DqliteDatabase } from './database.ts';
 
-/** Runs the queries of Kysely with the client of dqlited. */
+/** A Kysely driver that runs queries through the dqlited client. */
 export class DqliteDriver implements Driver {
   readonly #open: () => Promise<DqliteDatabase>;
   #database: DqliteDatabase | undefined;

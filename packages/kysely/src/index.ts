@@ -9,14 +9,17 @@ import type { DqliteDatabase } from './database.ts';
 import { DqliteDriver } from './driver.ts';
 
 /**
- * Lets Kysely work on a database of a cluster:
+ * The Kysely dialect for a database in a dqlited cluster:
  *
  *     new Kysely<Tables>({ dialect: new DqliteDialect(() => connect('dqlite://10.0.0.1:9001/app')) })
  */
 export class DqliteDialect implements Dialect {
   readonly #open: () => Promise<DqliteDatabase>;
 
-  /** @param database the database, or a function that connects to it at the first query. `destroy` of Kysely closes it */
+  /**
+   * @param database the database, or a function that connects to it on the first query. Kysely's
+   * `destroy` closes it
+   */
   constructor(database: DqliteDatabase | (() => Promise<DqliteDatabase>)) {
     this.#open = typeof database === 'function' ? database : async () => database;
   }
@@ -33,7 +36,7 @@ export class DqliteDialect implements Dialect {
     return new DqliteAdapter();
   }
 
-  // biome-ignore lint/suspicious/noExplicitAny: the type of Kysely's interface
+  // biome-ignore lint/suspicious/noExplicitAny: required by Kysely's interface
   createIntrospector(database: Kysely<any>): SqliteIntrospector {
     return new SqliteIntrospector(database);
   }
@@ -45,8 +48,8 @@ class DqliteAdapter extends SqliteAdapter {
   }
 
   /**
-   * A migration runs in one transaction, which begins with the write lock. So applications that start at the same time migrate one
-   * after the other.
+   * A migration runs in one transaction that takes the write lock up front, so applications that
+   * start simultaneously migrate one at a time.
    */
   override get supportsTransactionalDdl(): boolean {
     return true;

@@ -1,6 +1,9 @@
 import { type CompletedCommand, nameOf, type Values } from './commands.ts';
 
-/** The script for bash. Where it offers nothing, bash offers files. */
+/**
+ * Generates the bash completion script. Where the script offers no completions, bash falls back to
+ * file names.
+ */
 export function bashCompletion(commands: readonly CompletedCommand[]): string {
   const paths = commands.filter(({ path }) => path !== '').map(({ path }) => `'${path}'`);
   return `# Completion of dqlited for bash. \`dqlited completion bash\` prints it.
@@ -23,7 +26,7 @@ complete -o bashdefault -o default -F _dqlited dqlited
 `;
 }
 
-/** One line for all options with the same values. */
+/** Returns one `case` branch for each group of options that take the same values. */
 function valueCases(commands: readonly CompletedCommand[]): string[] {
   const patterns = new Map<string, string[]>();
   for (const { options, path } of commands) {
@@ -38,7 +41,7 @@ function valueCases(commands: readonly CompletedCommand[]): string[] {
 }
 
 function offer(values: Values): string {
-  // Without an answer bash offers files by itself.
+  // With no completions, bash offers file names on its own.
   if (values === 'files') return '';
   if (values === 'directories') return 'compopt -o dirnames; ';
   return `${values.length > 0 ? `${offerWords(values)} ` : ''}compopt +o default +o bashdefault; `;
@@ -47,7 +50,8 @@ function offer(values: Values): string {
 function wordCase({ commands, options, path }: CompletedCommand): string {
   const flags = options.flatMap((option) => option.flags.filter((flag) => flag.startsWith('--')));
   const names = commands.map(nameOf);
-  // Options are offered after a "-" where something else can stand, too.
+  // For a command without subcommands, the next word could be a positional argument, so offer its
+  // options only once the user has typed a "-".
   const words = names.length > 0 ? offerWords([...names, ...flags]) : '';
   const rest = names.length > 0 ? '' : `[[ $word == -* ]] && ${offerWords(flags)}`;
   return `    '${path}') ${words}${rest} ;;`;

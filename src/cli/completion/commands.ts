@@ -1,28 +1,28 @@
 import type { Command, Option } from 'commander';
 
-/** What a shell offers for a value: files, directories, certain words, or nothing. */
+/** The completions for an option's value: files, directories, or a possibly empty list of words. */
 export type Values = 'files' | 'directories' | readonly string[];
 
-/** An option, as a shell completes it. */
+/** The completion data for an option. */
 export interface CompletedOption {
-  /** `--json`, or `-s` and `--servers`. */
+  /** For example `--json`, or `-s` and `--servers`. */
   readonly flags: readonly string[];
   readonly description: string;
-  /** Undefined: the option takes no value. */
+  /** Undefined if the option takes no value. */
   readonly values: Values | undefined;
 }
 
-/** A command, as a shell completes it. */
+/** The completion data for a command. */
 export interface CompletedCommand {
-  /** The words that name it: `cluster list`. Empty for `dqlited` itself. */
+  /** The words that select the command, such as `cluster list`. Empty for `dqlited` itself. */
   readonly path: string;
   readonly description: string;
-  /** The names of its commands. */
+  /** The subcommands. */
   readonly commands: readonly CompletedCommand[];
   readonly options: readonly CompletedOption[];
 }
 
-/** Every command, `dqlited` itself first, each before its own commands. */
+/** Lists all commands in preorder, starting with `dqlited` itself. */
 export function completedCommands(program: Command): readonly CompletedCommand[] {
   const withInner = (command: CompletedCommand): CompletedCommand[] => [
     command,
@@ -31,7 +31,7 @@ export function completedCommands(program: Command): readonly CompletedCommand[]
   return withInner(completed(program, ''));
 }
 
-/** The last word of a path. */
+/** Returns the last word of a command's path. */
 export function nameOf({ path }: CompletedCommand): string {
   return path.split(' ').at(-1) ?? '';
 }
@@ -51,7 +51,10 @@ function completed(command: Command, path: string): CompletedCommand {
   };
 }
 
-/** The placeholder tells what the value is: `<DIR>`, `<FILE>`, `<required|optional>`, `<MS>`. */
+/**
+ * Infers the kind of value from the placeholder, such as `<DIR>`, `<FILE>`, `<required|optional>`
+ * or `<MS>`.
+ */
 function valuesOf({ argChoices, flags }: Option): Values {
   const placeholder = /<([^>]*)>/.exec(flags)?.[1] ?? '';
   if (argChoices !== undefined) return argChoices;
@@ -60,7 +63,10 @@ function valuesOf({ argChoices, flags }: Option): Values {
   return /^[a-z_|-]+$/.test(placeholder) ? placeholder.split('|') : [];
 }
 
-/** Descriptions of settings have their default and their variable behind them, which are too long for a list. */
+/**
+ * Shortens a description for a completion menu. This drops, for example, the default and the
+ * environment variable at the end of a setting's description.
+ */
 function firstSentence(text: string): string {
   return text.replace(/ [([].*$/s, '').replace(/;.*$/s, '');
 }

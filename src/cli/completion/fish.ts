@@ -1,6 +1,6 @@
 import { type CompletedCommand, type CompletedOption, nameOf } from './commands.ts';
 
-/** The script for fish. */
+/** Generates the fish completion script. */
 export function fishCompletion(commands: readonly CompletedCommand[]): string {
   const paths = commands.filter(({ path }) => path !== '').map(({ path }) => quoted(path));
   return `# Completion of dqlited for fish. \`dqlited completion fish\` prints it.

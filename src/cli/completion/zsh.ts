@@ -1,6 +1,6 @@
 import { type CompletedCommand, type CompletedOption, nameOf } from './commands.ts';
 
-/** The script for zsh, as a file `_dqlited` in $fpath. */
+/** Generates the zsh completion script, to be saved as `_dqlited` in $fpath. */
 export function zshCompletion(commands: readonly CompletedCommand[]): string {
   const paths = commands.filter(({ path }) => path !== '').map(({ path }) => `'${path}'`);
   return `#compdef dqlited
@@ -43,7 +43,7 @@ function offer(values: CompletedOption['values']): string {
   return values.length > 0 ? `:value:(${values.join(' ')})` : ':value: ';
 }
 
-/** For a word inside of single quotes. */
+/** Double-quotes a word for use inside a single-quoted string. */
 function quoted(text: string): string {
   return `"${text.replaceAll(/["\\$`]/g, '\\$&').replaceAll("'", "'\\''")}"`;
 }

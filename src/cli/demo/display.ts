@@ -1,7 +1,9 @@
 import { hasStyle, type Terminal } from '../output/terminal.ts';
 import { lineOf, type ServerView, screenOf, type View } from './view.ts';
 
-/** Shows the demo: a picture that is drawn again and again, or a line a second where the output has no colours. */
+/**
+ * Renders the demo as a live view, or as one line per second if the output doesn't support colors.
+ */
 export class Display {
   readonly #terminal: Terminal;
   readonly #isLive: boolean;
@@ -21,7 +23,8 @@ export class Display {
 
   #draw(lines: readonly string[]): void {
     const up = this.#drawnLines === 0 ? '' : `\u001b[${this.#drawnLines}A`;
-    // Long lines are cut and not wrapped: the cursor goes up by the number of lines.
+    // Disable line wrapping. The redraw moves the cursor up one row per line, which would fall
+    // short if a line had wrapped.
     const text = lines.map((line) => `${line}\u001b[K\n`).join('');
     this.#terminal.out.write(`\u001b[?7l${up}${text}\u001b[?7h`);
     this.#drawnLines = lines.length;

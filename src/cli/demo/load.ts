@@ -3,41 +3,49 @@ import { Database } from '../../../packages/client/src/database.ts';
 import { ClientError, type ClientErrorCode } from '../../../packages/client/src/errors.ts';
 import { Failure } from '../../base/errors.ts';
 
-/** The database that the load writes to. */
+/** The database that the demo's workload writes to. */
 export const DATABASE = 'demo';
 
 const WRITERS = 4;
-/** A small load: each client waits between two requests. The processor stays free for other things. */
+/**
+ * Each client pauses between requests, which keeps the load light and leaves the CPU mostly idle.
+ */
 const PAUSE_MS = 5;
-/** For making the table, and for counting the rows: a busy machine may need long for an election. */
+/**
+ * The timeout for creating the table and counting the rows. An election can take a long time on a
+ * busy machine.
+ */
 const TIMEOUT_MS = 60_000;
 
 const CREATE =
   "CREATE TABLE IF NOT EXISTS writes (id INTEGER PRIMARY KEY, at TEXT DEFAULT (datetime('now', 'subsec')))";
-/** A client that does not know whether its write was executed sends the write again: the second one changes nothing. */
+/** Idempotent, so that a client can safely retry a write whose outcome is unknown. */
 const WRITE = 'INSERT OR IGNORE INTO writes (id) VALUES (?)';
 const NEWEST = 'SELECT max(id) AS id FROM writes';
 const COUNT = 'SELECT count(*) AS count FROM writes WHERE id <= ? AND id NOT IN';
 
-/** Failures that end the load. After every other failure the request is sent again. */
+/** The errors that stop the workload. Any other error is retried. */
 const final: ReadonlySet<ClientErrorCode> = new Set(['refused', 'misuse', 'protocol', 'aborted']);
 
-/** What the check at the end found. */
+/** The result of the final check. */
 export interface Outcome {
   readonly acknowledged: number;
-  /** Acknowledged writes that are not in the database. */
+  /** The number of acknowledged writes that are missing from the database. */
   readonly lost: number;
-  /** Reads that did not see a write that was acknowledged before the read began. */
+  /** The number of reads that missed a write acknowledged before they started. */
   readonly staleReads: number;
 }
 
-/** Clients that write numbered rows, and one that reads the newest row. */
+/**
+ * The demo's workload: several clients that insert numbered rows, and one that reads the newest
+ * row.
+ */
 export class DemoLoad {
-  /** Resolves when the load was ended; rejects when a request fails for good. */
+  /** Resolves when the workload has been stopped, and rejects if a request fails permanently. */
   readonly running: Promise<unknown>;
   readonly #database: Database;
   readonly #ending = new AbortController();
-  /** Rows that were sent, and for which no answer has come. */
+  /** The ids of rows that were sent but not acknowledged. */
   readonly #unanswered = new Set<number>();
   #lastId = 0;
   #newestAcknowledged = 0;
@@ -50,11 +58,12 @@ export class DemoLoad {
     this.#database = database;
     const writers = Array.from({ length: WRITERS }, () => this.#repeat(() => this.#write()));
     this.running = Promise.all([...writers, this.#repeat(() => this.#read())]);
-    // Looked at by the demo while it shows the load: until then nothing has to handle the failure.
+    // Avoid an unhandled rejection. The demo awaits the promise later, while it displays the
+    // cluster.
     this.running.catch(() => {});
   }
 
-  /** Makes the table and begins. */
+  /** Creates the table and starts the clients. */
   static async start(servers: readonly string[], signal: AbortSignal): Promise<DemoLoad> {
     const database = new Database({ servers, database: DATABASE, connections: WRITERS + 1 });
     try {
@@ -66,25 +75,25 @@ export class DemoLoad {
     }
   }
 
-  /** Writes that were acknowledged so far. */
+  /** The number of writes acknowledged so far. */
   get acknowledged(): number {
     return this.#acknowledged;
   }
 
-  /** The longest time in which no write was acknowledged; it may not have ended yet. */
+  /** The longest gap between acknowledged writes, including the current one. */
   get longestPauseMs(): number {
     return Math.max(this.#longestPauseMs, performance.now() - this.#acknowledgedAt);
   }
 
-  /** Ends the load; resolves when no request is under way. */
+  /** Stops the workload, and resolves when no request is in flight. */
   async end(): Promise<void> {
     this.#ending.abort();
     await this.running;
   }
 
   /**
-   * Counts the rows after the end of the load.
-   * @throws Failure when the rows cannot be counted
+   * Counts the rows after the workload has stopped.
+   * @throws Failure if the rows cannot be counted
    */
   async check(): Promise<Outcome> {
     const unanswered = [...this.#unanswered];
@@ -140,7 +149,7 @@ export class DemoLoad {
     });
   }
 
-  /** Sends a request until it is answered; returns false when the load ends before. */
+  /** Retries a request until it succeeds. Returns false if the workload is stopped first. */
   async #untilAnswered(request: () => Promise<void>): Promise<boolean> {
     const { signal } = this.#ending;
     while (!signal.aborted) {

@@ -1,10 +1,12 @@
 /**
- * The process of a demo server: `dqlited start`, which ends when the demo ends.
+ * The entry point of a demo server's process. It runs `dqlited start`, and exits when the demo
+ * does.
  *
- * Usage: node server-worker.js FOLDER start [FLAG...]
+ * Usage: node server-worker.js DIRECTORY start [FLAG...]
  *
- * The demo holds the other end of stdin, and the kernel closes that end however the demo ends, also after `kill -9`. Then this process
- * removes the FOLDER of the demo and ends.
+ * This process's stdin is a pipe whose other end the demo holds. The kernel closes that end no
+ * matter how the demo exits, even on `kill -9`. This process then removes DIRECTORY, which holds
+ * the demo's data, and exits.
  */
 import { rmSync } from 'node:fs';
 import process from 'node:process';
@@ -14,7 +16,8 @@ const [folder = '', ...args] = process.argv.slice(2);
 
 function endWithDemo(): void {
   try {
-    // Another server may write to the folder at this moment, or remove the same files.
+    // Retry, because another demo server may be writing to the directory or removing the same
+    // files.
     rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 10 });
   } finally {
     process.kill(process.pid, 'SIGKILL');

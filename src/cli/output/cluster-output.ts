@@ -3,16 +3,22 @@ import type { MemberLog } from '../../protocol/responses.ts';
 import { duration } from '../duration.ts';
 import { textTable } from './table.ts';
 
-/** What `cluster list` shows of a member, besides id, address and role. */
+/** What `cluster list` shows about a member, besides its id, address and role. */
 export interface MemberDetails {
   readonly reachable: boolean;
   readonly failureDomain: bigint | undefined;
   readonly weight: bigint | undefined;
-  /** The state of the member's log, from the leader. Undefined for a spare, and when the leader is a C server. */
+  /**
+   * The member's replication progress according to the leader. Undefined for a spare, or if the
+   * leader is a C server.
+   */
   readonly log: MemberLog | undefined;
 }
 
-/** The members as a table, which marks the leader. Under it: a sentence for each member that does not follow the leader. */
+/**
+ * Renders the members as a table that marks the leader, followed by a sentence for each member that
+ * is not keeping up.
+ */
 export function memberTable(
   leader: string,
   members: readonly Member[],
@@ -46,7 +52,10 @@ export function memberTable(
   return table + problemLines(logs);
 }
 
-/** An empty line, and a sentence for each member that does not follow the leader. Empty when all members follow. */
+/**
+ * Returns a blank line and a sentence for each member that is not keeping up, or an empty string if
+ * all are.
+ */
 function problemLines(
   members: readonly {
     readonly id: bigint;

@@ -1,12 +1,12 @@
 import { closeSync, readSync } from 'node:fs';
 import { openTemporaryFile, writeTemporary } from '../../sqlite-file/temporary-file.ts';
 
-/** Output beyond this size waits in a temporary file. */
+/** Output beyond this size is spilled to a temporary file. */
 const memoryBytes = 1024 * 1024;
 
-/** Text that may not be printed yet, in bounded memory. */
+/** Buffers output that must not be printed yet, using bounded memory. */
 export class HeldOutput {
-  /** A number is the size of a piece in the file. */
+  /** The buffered chunks. A chunk that was spilled to the file is represented by its length. */
   #pieces: (Buffer | number)[] = [];
   #bytesInMemory = 0;
   #bytesInFile = 0;
@@ -26,7 +26,7 @@ export class HeldOutput {
     this.#pieces.push(piece.length);
   }
 
-  /** Yields the pieces in their order, and then forgets them. */
+  /** Yields the chunks in order, and then discards them. */
   *take(): Generator<Buffer, void> {
     let position = 0;
     for (const piece of this.#pieces) {
@@ -41,7 +41,7 @@ export class HeldOutput {
     this.discard();
   }
 
-  /** Forgets all pieces, and frees the file. */
+  /** Discards all chunks and releases the temporary file. */
   discard(): void {
     if (this.#file !== undefined) closeSync(this.#file);
     this.#file = undefined;

@@ -1,10 +1,10 @@
 import type { Terminal } from './terminal.ts';
 
-/** How often the bar is drawn at most. */
+/** The minimum interval between redraws. */
 const PERIOD_MS = 100;
 const WIDTH = 30;
 
-/** Shows on a terminal how far a long command has come. Prints nothing elsewhere. */
+/** Shows the progress of a long command. It prints nothing unless stderr is a terminal. */
 export class ProgressBar {
   readonly #terminal: Terminal;
   readonly #title: string;
@@ -16,7 +16,7 @@ export class ProgressBar {
     this.#title = title;
   }
 
-  /** Undefined as `totalBytes`: nobody knows how much there is. */
+  /** Redraws the bar. Pass undefined as `totalBytes` if the total is unknown. */
   show(doneBytes: number, totalBytes: number | undefined): void {
     const now = performance.now();
     if (this.#terminal.err.isTTY !== true || now - this.#drawnAt < PERIOD_MS) return;
@@ -26,7 +26,7 @@ export class ProgressBar {
     this.#terminal.err.write(`\r\u001b[K${parts.join('  ')}`);
   }
 
-  /** Removes the bar. */
+  /** Erases the bar. */
   end(): void {
     if (this.#drawnAt > 0) this.#terminal.err.write('\r\u001b[K');
   }

@@ -1,7 +1,10 @@
 import stringWidth from 'string-width';
 import { escaped } from '../../base/terminal-text.ts';
 
-/** A table with aligned columns. Escapes control characters in the cells. The last line ends with a line feed. */
+/**
+ * Renders a table with aligned columns and a trailing newline. Control characters in the cells are
+ * escaped.
+ */
 export function textTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const all = [header, ...rows.map((row) => row.map(escaped))];
   const widths = header.map((_, i) =>
@@ -16,7 +19,9 @@ export function textTable(header: readonly string[], rows: readonly (readonly st
   return `${lines.join('\n')}\n`;
 }
 
-/** A line `name   value` for each field with a value. The values are aligned, and their control characters are escaped. */
+/**
+ * Renders a `name   value` line for each field that has a value. The values are aligned, and their control characters are escaped.
+ */
 export function fieldList(fields: readonly (readonly [string, string | undefined])[]): string {
   const shown = fields.filter(([, value]) => value !== undefined);
   const width = Math.max(...shown.map(([name]) => name.length));

@@ -7,10 +7,12 @@ import { isOneOf } from '../../formats/sql-names.ts';
 import { say } from '../output/terminal.ts';
 import type { ShellSession } from './shell-session.ts';
 
-/** The limit for the rows of one table, unless --timeout is longer. */
+/** The timeout for reading one table, unless --timeout is longer. */
 const TABLE_TIMEOUT_MS = 3_600_000;
 
-/** `.dump`: prints the database, or some of its tables, as they are at one moment. */
+/**
+ * Implements `.dump`, which prints a consistent snapshot of the database or of some of its tables.
+ */
 export async function printDump(session: ShellSession, args: readonly string[]): Promise<void> {
   const { options, output, runner } = session;
   const tables = args.filter((word) => !word.startsWith('--'));
@@ -27,11 +29,12 @@ export async function printDump(session: ShellSession, args: readonly string[]):
       ),
     write: (piece) => output.write(piece),
     async checkEmpty() {
-      // The open transaction may be the one that creates the database.
+      // Don't check that the database exists if the open transaction has written anything, because
+      // that transaction may be the one that creates it.
       if (runner.hasUncommittedWrites) return;
       const leader = new LeaderAccess(options.servers, options.dial, session.limit());
       await checkExists(new Databases(leader), runner.database).catch((error: unknown) => {
-        // The exit code is that of `dqlited dump`.
+        // Use the same exit code as `dqlited dump`.
         throw error instanceof NoSuchDatabase ? new Failure(error.message) : error;
       });
     },
@@ -49,7 +52,10 @@ export async function printDump(session: ShellSession, args: readonly string[]):
   }
 }
 
-/** Like `sqlite3`, `.dump` accepts a name that matches nothing, but that is usually a typo. */
+/**
+ * Like `sqlite3`, `.dump` accepts a name that matches nothing. It warns, though, since that is
+ * usually a typo.
+ */
 async function warnOfMissingTables(
   session: ShellSession,
   tables: readonly string[],

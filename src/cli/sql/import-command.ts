@@ -8,10 +8,15 @@ import type { TableOptions } from '../table-import/table.ts';
 import { tableOptions } from '../table-import/table-options.ts';
 import type { ShellSession } from './shell-session.ts';
 
-/** For the session, a load is like one INSERT. */
+/**
+ * For tracking the session's transaction state, an import has the same effects as a single INSERT.
+ */
 const effectsOfLoad = effectsOf('INSERT INTO t DEFAULT VALUES');
 
-/** Loads a file on the connection of the session, which may have a transaction, settings and temporary tables. */
+/**
+ * Implements `.import`. It uses the session's connection, so it sees any open transaction, settings
+ * and temporary tables.
+ */
 export async function runImport(session: ShellSession, args: readonly string[]): Promise<void> {
   const { file, options } = parsed(args);
   if (file === '-') throw new UsageError('.import reads a file: `dqlited import` reads stdin');
@@ -29,7 +34,7 @@ export async function runImport(session: ShellSession, args: readonly string[]):
   );
 }
 
-/** The options are those of `dqlited import`, and `--csv` of `sqlite3`. */
+/** Accepts the options of `dqlited import`, plus `--csv` from `sqlite3`. */
 function parsed(args: readonly string[]): { file: string; options: TableOptions } {
   const command = new Command()
     .argument('<file>')

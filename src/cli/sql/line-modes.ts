@@ -1,4 +1,7 @@
-/** The modes of `sqlite3` that `--format` does not have. They print a row as soon as it is there. */
+/**
+ * The `sqlite3` output modes that `--format` doesn't offer. They print each row as soon as it
+ * arrives.
+ */
 import { escapedLines } from '../../base/terminal-text.ts';
 import { isNull, textOf } from '../../formats/cells.ts';
 import { enclosed, encodedText, joined, type Text, writeText } from '../../formats/long-text.ts';

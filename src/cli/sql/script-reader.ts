@@ -4,14 +4,16 @@ import { type StatementSpan, StatementSplitter } from '../../base/sql-statements
 
 /** A statement of a script. */
 export interface Statement {
-  /** The bytes from the first word to the semicolon. The last statement may have no semicolon. */
+  /**
+   * The bytes from the first word through the semicolon. The last statement may lack the semicolon.
+   */
   readonly sql: Buffer;
   readonly effects: Effects;
-  /** The number of the line where the statement begins. The first line has the number 1. */
+  /** The one-based number of the line on which the statement starts. */
   readonly line: number;
 }
 
-/** A line that begins with a dot, between two statements. */
+/** A dot command, which is a line between statements that starts with a dot. */
 export interface CommandLine {
   readonly command: string;
   readonly line: number;
@@ -19,34 +21,46 @@ export interface CommandLine {
 
 export type ScriptItem = Statement | CommandLine;
 
-/** A longer statement probably lacks a closing quote, and the rest of the script would be kept in memory for it. */
+/**
+ * The maximum statement size. A longer statement probably lacks a closing quote, and would pull the
+ * rest of the script into memory.
+ */
 const MAX_STATEMENT_BYTES = 256 * 1024 ** 2;
 
 const LINE_FEED = 0x0a;
 const DOT = 0x2e;
-/** As in `sqlite3`, a line that begins with this character is a comment. */
+/** As in `sqlite3`, a line that starts with this character is a comment. */
 const NUMBER_SIGN = 0x23;
 const SPACE = 0x20;
 const TAB = 0x09;
 
-/** Divides a script into statements and commands while it arrives. Only the unfinished statement is kept in memory. */
+/**
+ * Splits a streamed script into statements and dot commands. Only the current incomplete statement
+ * is kept in memory.
+ */
 export class ScriptReader {
   readonly #splitter = new StatementSplitter();
-  /** The pieces of the unfinished statement, and its position among all bytes that the splitter has got. */
+  /**
+   * The chunks that hold the incomplete statement. `#keptFrom` is the offset of the first of them
+   * in the splitter's input.
+   */
   #kept: Buffer[] = [];
   #keptFrom = 0;
   #length = 0;
-  /** The present line has only blanks so far. */
+  /** Whether the current line has had only whitespace so far. */
   #isAtLineStart = true;
-  /** The pieces of a command whose line has not ended. */
+  /** The chunks of a dot command whose line is still incomplete. */
   #command: Buffer[] | undefined;
 
-  /** Whether the text so far ends inside of a statement or a comment. */
+  /** Whether the input so far ends inside a statement or a comment. */
   get isOpen(): boolean {
     return this.#splitter.isOpen;
   }
 
-  /** Returns the items that end in this chunk. @throws UsageError when a statement is too long */
+  /**
+   * Returns the items completed by this chunk.
+   * @throws UsageError if a statement is too long
+   */
   push(chunk: Buffer): ScriptItem[] {
     const items: ScriptItem[] = [];
     let taken = 0;
@@ -65,7 +79,7 @@ export class ScriptReader {
       const end = lineFeed < 0 ? chunk.length : lineFeed;
       if (this.#command !== undefined) {
         this.#command.push(chunk.subarray(at, end));
-        // The splitter gets the line feed, because it counts the lines.
+        // Leave the line feed for the splitter, which counts the lines.
         taken = end;
         if (lineFeed >= 0) this.#endCommand(items);
       }
@@ -76,7 +90,10 @@ export class ScriptReader {
     return items;
   }
 
-  /** Call this at the end of the script. Returns the last item if it has no semicolon or line feed. */
+  /**
+   * Call this at the end of the script. Returns the final item if it had no terminating semicolon
+   * or line feed.
+   */
   end(): ScriptItem[] {
     const items: ScriptItem[] = [];
     this.#endCommand(items);

@@ -12,17 +12,20 @@ import { isLineMode, type LineMode, linePrinter } from './line-modes.ts';
 
 export type Mode = RowFormat | LineMode;
 
-/** Output for a file is written when so much has come together. */
+/** Output to a file is flushed once this much has been buffered. */
 const WRITE_BYTES = 64 * 1024;
 
-/** Where and how `dqlited sql` prints: what `.mode`, `.headers` and `.output` set. */
+/** The output settings of `dqlited sql`, as controlled by `.mode`, `.headers` and `.output`. */
 export class ShellOutput {
   mode: Mode;
-  /** The table in the statements of the mode `insert`. */
+  /** The table name used by the `insert` mode. */
   insertInto = 'table';
-  /** Set by `.headers`. Undefined: as the mode has it. */
+  /** Set by `.headers`. If undefined, the mode's default applies. */
   hasHeaders: boolean | undefined;
-  /** `.mode csv` has no header, as in `sqlite3`. `--format csv` has one. */
+  /**
+   * Whether the current mode prints a header row when `.headers` has not been set. As in `sqlite3`,
+   * `.mode csv` prints none, whereas `--format csv` prints one.
+   */
   modeHasHeaders = true;
   readonly #terminal: Terminal;
   #file: { readonly path: string; readonly handle: FileHandle } | undefined;
@@ -34,7 +37,7 @@ export class ShellOutput {
     this.mode = format;
   }
 
-  /** A printer for the rows of one query. */
+  /** Returns a printer for the rows of one query. */
   printer(): RowPrinter {
     const place: RowTarget =
       this.#file === undefined
@@ -45,7 +48,7 @@ export class ShellOutput {
     return isLineMode(mode) ? linePrinter(mode, target, insertInto) : rowPrinter(mode, target);
   }
 
-  /** Prints data. On a terminal control characters are escaped, because others may have chosen them. */
+  /** Prints data. On a terminal, control characters are escaped, since the data is untrusted. */
   async write(data: string | Uint8Array): Promise<void> {
     if (this.#file === undefined) {
       const isTerminal = this.#terminal.out.isTTY === true;
@@ -57,7 +60,7 @@ export class ShellOutput {
     if (this.#waitingBytes >= WRITE_BYTES) await this.flush();
   }
 
-  /** @throws Failure when the file cannot be written */
+  /** @throws Failure if the file cannot be written */
   async flush(): Promise<void> {
     const file = this.#file;
     if (file === undefined || this.#waitingBytes === 0) return;
@@ -67,7 +70,9 @@ export class ShellOutput {
     await file.handle.writeFile(bytes).catch((error) => unwritable(file.path, error));
   }
 
-  /** From now on the output replaces the content of a file. Undefined: it goes to stdout. */
+  /**
+   * Redirects further output to a file, truncating it, or back to stdout if `path` is undefined.
+   */
   async sendTo(path: string | undefined): Promise<void> {
     try {
       await this.flush();

@@ -11,7 +11,10 @@ import type { ShellSession } from './shell-session.ts';
 
 const HISTORY_LINES = 1000;
 
-/** Runs the interactive shell until `.quit` or the end of the input. The runner of the session must be connected. */
+/**
+ * Runs the interactive shell until `.quit` or the end of the input. The session's runner must
+ * already be connected.
+ */
 export async function runShell(session: ShellSession, database: string): Promise<void> {
   say(session.terminal, `connected to ${session.runner.leader}; .help shows the commands`);
   session.isInteractive = true;
@@ -59,9 +62,13 @@ class Shell {
       say(this.#terminal, 'the open transaction is rolled back');
   }
 
-  /** The prompt is `app> `, or `app*> ` in a transaction, or `...> ` when a statement has begun. */
+  /**
+   * Prints the prompt: `app> `, or `app*> ` in a transaction, or `...> ` in the middle of a
+   * statement.
+   */
   #prompt(): void {
-    // The input may have ended while a statement was running. Lines that were typed before are still executed.
+    // Don't prompt if stdin was closed while a statement was running. The lines that were typed
+    // before it closed are still executed.
     if (this.#inputEnded) return;
     const database = escaped(this.#database);
     const start = this.#session.runner.inTransaction ? `${database}*> ` : `${database}> `;
@@ -69,14 +76,18 @@ class Shell {
     this.#lines.prompt();
   }
 
-  /** Runs what a line of input completes, until Ctrl-C stops it. Prints an error instead of throwing it. */
+  /**
+   * Runs the statements and commands that a line of input completes, unless interrupted by Ctrl-C.
+   * Errors are printed instead of thrown.
+   */
   async #take(line: string): Promise<void> {
     const running = new AbortController();
     this.#running = running;
     this.#session.interruption = running.signal;
     try {
       const items = this.#statements.push(Buffer.from(`${line}\n`));
-      // The lines of the shell have no numbers.
+      // Set every line number to 1, which keeps line numbers out of error messages. They would mean
+      // nothing for interactive input.
       await shellScript(this.#session).run(items.map((item) => ({ ...item, line: 1 })));
     } catch (error) {
       this.#statements = new ScriptReader();
@@ -87,7 +98,10 @@ class Shell {
     }
   }
 
-  /** Handles Ctrl-C: stops the running statement, or else clears the input. If there is none, says how to leave the shell. */
+  /**
+   * Handles Ctrl-C by interrupting the running statement, or else clearing the input. If there is
+   * neither, it explains how to exit.
+   */
   #interrupt(): void {
     if (this.#running !== undefined) {
       this.#running.abort();
@@ -108,7 +122,7 @@ function historyPath({ environment }: Terminal): string {
   return join(environment.HOME ?? homedir(), '.dqlited_history');
 }
 
-/** The lines of the history file, newest first, as readline needs them. */
+/** Returns the lines of the history file, newest first, as readline expects. */
 function readHistory(terminal: Terminal): string[] {
   try {
     return readFileSync(historyPath(terminal), 'utf8').split('\n').filter(Boolean).reverse();
@@ -121,6 +135,6 @@ function writeHistory(terminal: Terminal, lines: readonly string[]): void {
   try {
     writeFileSync(historyPath(terminal), `${[...lines].reverse().join('\n')}\n`, { mode: 0o600 });
   } catch {
-    // Without a writable home directory there is no history.
+    // If the home directory is not writable, do without history.
   }
 }

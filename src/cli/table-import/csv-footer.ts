@@ -1,33 +1,42 @@
 import { type CsvRecord, isFigure, isProse } from './csv-records.ts';
 
-/** The first words of a row of sums or of a closing balance. */
+/** Matches the label of a totals row or a closing balance. */
 const totalLabel =
   /^\s*((grand |sub)?totals?|sum|summe|gesamt(summe)?|(closing |ending |final )?balance|(end|schluss)?saldo|(neuer )?kontostand|solde)\s*(:|$|(as of|at|on|am|per|vom|au) )/i;
-/** Below an empty line, it is enough that a label mentions a sum or a balance. */
+/**
+ * A looser pattern than `totalLabel`, for lines that follow a blank line. There, the label only has
+ * to mention a total or a balance.
+ */
 const totalWord = /\b(totals?|balance|solde)\b|summe\b|saldo|kontostand/i;
-/** How other remarks below a table begin. DOS programs end a file with Ctrl-Z. */
+/**
+ * Matches the start of a remark below a table, other than a total. It also matches Ctrl-Z, with
+ * which DOS programs end a file.
+ */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: see above
 const remarkLabel = /^\s*(#(?!\d)|\*|\(\d+ \p{L}+( affected)?\)|\p{L}[\p{L} ]*:(\s|$)|\x1a)/u;
 
-/** This many rows show how the rows of a table begin. */
+/** The number of rows sampled to learn how the table's rows typically begin. */
 const comparedRows = 50;
 
-/** The first cell that is not blank. */
+/** Returns the first non-blank cell. */
 export function labelOf({ cells }: CsvRecord): string {
   return cells.find((cell) => cell.trim() !== '') ?? '';
 }
 
-/** Whether a record begins with a word like "Total". */
+/** Returns true if a record starts with a word such as "Total". */
 export function isTotal(record: CsvRecord): boolean {
   return totalLabel.test(labelOf(record));
 }
 
-/** Tells the lines of a footer from rows by comparing them with the first rows of the table. */
+/** Distinguishes footer lines from rows by comparing them with the first rows of the table. */
 export class FooterJudge {
   readonly #width: number;
   #rows = 0;
   #figures = 0;
-  /** If rows begin like "#news" or "Re: lunch", such a beginning does not mark a footer. */
+  /**
+   * Whether ordinary rows start with something like "#news" or "Re: lunch", in which case such a
+   * prefix does not indicate a footer.
+   */
   #hasLabelledRows = false;
 
   constructor(width: number) {
@@ -41,7 +50,10 @@ export class FooterJudge {
     this.#hasLabelledRows ||= remarkLabel.test(labelOf(row));
   }
 
-  /** Whether a record that has the width of a row, and is set apart, looks like a footer. */
+  /**
+   * Returns true if a record looks like a footer line, even though it has as many cells as a row.
+   * It is meant for records that follow a blank line.
+   */
   mayBeFooter(record: CsvRecord): boolean {
     if (isTotal(record)) return true;
     const hasEmptyCell = record.cells.some((cell) => cell.trim() === '');
@@ -49,7 +61,10 @@ export class FooterJudge {
     return hasEmptyCell && (breaksColumn || remarkLabel.test(labelOf(record)));
   }
 
-  /** Whether a record with the wrong number of cells is a remark, and cannot be a damaged row. */
+  /**
+   * Returns true if a record with the wrong number of cells is a remark, and cannot be a malformed
+   * row.
+   */
   isRemark(record: CsvRecord, isSetApart: boolean): boolean {
     if (record.problem !== undefined && !isSetApart) return false;
     const label = labelOf(record);
@@ -60,7 +75,8 @@ export class FooterJudge {
     }
     if (this.#rows === 0 || isFigure(label) || !/\p{L}{2}/u.test(label)) return false;
     if (isSetApart) return isProse(record) || totalWord.test(label);
-    // One or two words, such as "Pending", may stand in for a date that is not known yet.
+    // Treat the line as a remark only if it has at least three words. A shorter label such as
+    // "Pending" may be a placeholder for the date in a real row.
     return hasFigures && isProse(record) && /^\s*\p{L}\S*(\s+\S+){2}/u.test(label);
   }
 

@@ -3,9 +3,9 @@ import type { CsvColumn } from './csv-column.ts';
 import { type DecimalMark, shown, type TableOptions } from './table.ts';
 
 /**
- * The decimal mark that the options name, or that the columns of a file show. Returns undefined if
- * no number depends on it.
- * @throws UsageError when the numbers can be read in two ways
+ * Returns the decimal mark given by the options, or inferred from the file's columns. Returns
+ * undefined if no number depends on it.
+ * @throws UsageError if the numbers are ambiguous
  */
 export function decimalMarkOf(
   file: string,
@@ -32,7 +32,9 @@ export function decimalMarkOf(
     (column) => column.ambiguous && column.hasNumbersWith('.') && column.hasNumbersWith(','),
   );
   if (comma !== undefined) {
-    // Where commas separate the cells, "1,2" may be a list or a slip, and is too little to make 1.250 thousands.
+    // So far the evidence points to a decimal comma. In a comma-separated file, however, a cell
+    // such as "1,2" may be a list or a typo, so it is not enough by itself to justify reading the
+    // point in 1.250 as a thousands separator.
     const showsThousands = columns.some((column) => column.proofOf(',')?.includes('.'));
     const pointed = columns.find(
       (column) => column.ambiguous?.includes('.') && column.hasNumbersWith(','),
@@ -41,7 +43,7 @@ export function decimalMarkOf(
     throw ask(`has numbers like ${shown(pointed)} and like ${shown(comma)}`);
   }
   if (open.length === 0) return undefined;
-  // The default is a decimal point. These are the signs that it may separate thousands instead.
+  // The default is a decimal point. Look for signs that the point is a thousands separator instead.
   const isOwnExport = delimiter === ',' && nullText === '';
   const hint = isOwnExport ? undefined : first((column) => column.hintOf(','));
   const doubtful = open.find(
@@ -58,7 +60,10 @@ export function decimalMarkOf(
   );
 }
 
-/** Warns if only the default made the point a decimal mark, although a column suggests thousands. */
+/**
+ * Returns a warning if the decimal mark defaulted to a point even though a column suggests that the
+ * point is a thousands separator.
+ */
 export function decimalMarkWarnings(
   columns: readonly CsvColumn[],
   mark: DecimalMark | undefined,

@@ -8,7 +8,7 @@ import type { FileTable, Row } from './table.ts';
 const shownRows = 10;
 
 /**
- * Reads a whole file as an import would, and prints what that import would load.
+ * Reads a whole file as an import would, and prints what would be loaded.
  * @param onRead called before anything is printed, to remove the progress bar
  */
 export async function showDryRun(

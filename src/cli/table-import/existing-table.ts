@@ -2,27 +2,28 @@ import type { DatabaseConnection } from '../../../packages/client/src/database-c
 import { UsageError } from '../../base/errors.ts';
 import { shown } from './table.ts';
 
-/** A column of a table that exists. */
+/** A column of an existing table. */
 export interface ExistingColumn {
   readonly name: string;
-  /** The type as it is written in the schema. */
+  /** The type as written in the schema. */
   readonly declared: string;
   /**
-   * SQLite's affinity (https://www.sqlite.org/datatype3.html#type_affinity), refined by what the
-   * declared type means to people. `other` has numeric affinity but may hold text, like DATE.
+   * The column's SQLite affinity (https://www.sqlite.org/datatype3.html#type_affinity), refined by
+   * the conventional meaning of its declared type. The value `other` stands for types such as DATE,
+   * which have numeric affinity but often hold text.
    */
   readonly kind: 'integer' | 'real' | 'decimal' | 'boolean' | 'other' | 'text' | 'blob' | 'any';
   readonly hasDefault: boolean;
-  /** SQLite computes its values, so those in a file are left out. */
+  /** SQLite computes a generated column, so its values in the file are ignored. */
   readonly isGenerated: boolean;
 }
 
-/** The table that gets the rows, if it exists. */
+/** The target table of an import, if it already exists. */
 export class ExistingTable {
   readonly name: string;
-  /** Those that a statement can set. */
+  /** The columns that an INSERT can set. */
   readonly columns: readonly ExistingColumn[];
-  /** Those that `SELECT *` returns, which includes generated columns. */
+  /** The columns that `SELECT *` returns, including generated ones. */
   readonly allColumns: readonly ExistingColumn[];
 
   static async find(
@@ -42,7 +43,8 @@ export class ExistingTable {
         columns.push({
           name: column,
           declared: type,
-          // Cells that are left out must neither fail to convert nor count as evidence.
+          // Treat the ignored cells of a generated column as text, so that they can neither fail to
+          // convert nor affect format detection.
           kind: isGenerated ? 'text' : kindOf(type),
           isGenerated,
           hasDefault: fallback !== '',
@@ -58,7 +60,9 @@ export class ExistingTable {
     this.columns = columns.filter(({ isGenerated }) => !isGenerated);
   }
 
-  /** The column that a file means. Case and surrounding spaces do not matter. */
+  /**
+   * Finds the column that a name in the file refers to, ignoring case and surrounding whitespace.
+   */
   find(name: string): ExistingColumn | undefined {
     return (
       this.allColumns.find((column) => column.name === name) ??
@@ -66,14 +70,14 @@ export class ExistingTable {
     );
   }
 
-  /** Tells the user which of a file's columns are not loaded. */
+  /** Returns a warning for each of the file's columns that is ignored because it is generated. */
   generatedWarnings(names: readonly string[]): string[] {
     return names
       .filter((name) => this.find(name)?.isGenerated)
       .map((name) => `${name} is a generated column: its values were computed, not loaded`);
   }
 
-  /** The error for a column of a file that the table lacks. */
+  /** Returns the error for a column in the file that the table doesn't have. */
   lacks(place: string, name: string, advice = ''): UsageError {
     const names = this.columns.map((column) => column.name).join(', ');
     return new UsageError(
@@ -82,7 +86,7 @@ export class ExistingTable {
   }
 }
 
-/** Names for the columns of a new table: none is empty, and no two are the same for SQLite. */
+/** Returns column names for a new table that are non-empty and that SQLite considers distinct. */
 export function distinctNames(given: readonly string[]): string[] {
   const wanted = given.map((name, i) => cleaned(name) || `column_${i + 1}`);
   const reserved = new Set(wanted.map(keyOf));
@@ -97,7 +101,7 @@ export function distinctNames(given: readonly string[]): string[] {
   });
 }
 
-/** Tells the user which columns `distinctNames` has renamed because their name was taken. */
+/** Returns a warning for each duplicate column name that `distinctNames` changed. */
 export function renameWarnings(given: readonly string[], names: readonly string[]): string[] {
   return given
     .map(cleaned)

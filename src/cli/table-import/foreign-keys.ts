@@ -3,7 +3,7 @@ import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
 import { badLine, type FileTable, type Row, shown, shownValue } from './table.ts';
 
-/** One query looks up at most this many values. */
+/** The maximum number of values per lookup query. */
 const batchValues = 4000;
 
 interface ForeignKey {
@@ -11,7 +11,10 @@ interface ForeignKey {
   readonly columns: { readonly from: string; readonly to: string }[];
 }
 
-/** A key that names no columns of its parent refers to the parent's primary key. */
+/**
+ * Lists a table's foreign keys. A key that names no parent columns refers to the parent's primary
+ * key.
+ */
 const keysQuery = `SELECT id, "table", "from",
     coalesce("to", (SELECT name FROM pragma_table_info(list."table") WHERE pk = list.seq + 1), '')
   FROM pragma_foreign_key_list(?) AS list ORDER BY id, seq`;
@@ -52,8 +55,8 @@ export class ForeignKeys {
   }
 
   /**
-   * Reads the file again after its rows were inserted, and looks up the parent of each. SQLite's
-   * own check cannot name a line, and would also blame rows that were there before.
+   * Rereads the file after its rows have been inserted, and looks up each row's parent. SQLite's
+   * own check cannot report a line number, and would also flag rows that were already there.
    * @throws Failure for the first line whose parent is missing
    */
   async check(table: FileTable, file: string): Promise<void> {
@@ -79,7 +82,7 @@ export class ForeignKeys {
     places: readonly number[],
     rows: readonly Row[],
   ): Promise<number | undefined> {
-    // A key that contains NULL refers to nothing.
+    // Skip keys that contain NULL, since they need no parent row.
     const children = rows
       .map((row, at): Value[] => [
         { type: 'integer', value: BigInt(at) },

@@ -1,6 +1,6 @@
 import { LosslessNumber } from 'lossless-json';
 
-/** An object or an array inside a row, as compact JSON text. */
+/** An object or array nested in a row, as compact JSON. */
 export class NestedJson {
   readonly text: string;
 
@@ -9,15 +9,16 @@ export class NestedJson {
   }
 }
 
-/** The value of a key. */
+/** The value of one key. */
 export type JsonMember = null | boolean | string | LosslessNumber | NestedJson;
 
-/** The members of a row, in the order of the file. */
+/** The members of a row, in file order. */
 export type JsonRecord = readonly (readonly [key: string, member: JsonMember])[];
 
 /**
- * The members of an object. JavaScript moves keys like "2" to the front of a parsed object, so the
- * order of such keys, and all nested values, are taken from the text.
+ * Returns the members of an object in the order in which the file lists them. The parsed object
+ * does not preserve that order, because JavaScript moves integer keys such as "2" to the front, so
+ * it is taken from the source text. Nested objects and arrays are taken from the source text too.
  * @param object the result of parsing `text`
  */
 export function membersOf(object: Readonly<Record<string, unknown>>, text: string): JsonRecord {
@@ -34,7 +35,10 @@ export function membersOf(object: Readonly<Record<string, unknown>>, text: strin
   return [...members];
 }
 
-/** The elements of an array. @param array the result of parsing `text` */
+/**
+ * Returns the elements of an array.
+ * @param array the result of parsing `text`
+ */
 export function elementsOf(array: readonly unknown[], text: string): JsonMember[] {
   const pieces = array.every(isScalar) ? [] : piecesOf(text);
   return array.map((value, i) => (isScalar(value) ? value : new NestedJson(pieces[i] ?? '')));
@@ -44,7 +48,10 @@ function isScalar(value: unknown): value is Exclude<JsonMember, NestedJson> {
   return typeof value !== 'object' || value === null || value instanceof LosslessNumber;
 }
 
-/** Splits a valid object into its keys and values, or an array into its elements, without white space. */
+/**
+ * Splits a valid JSON object into its keys and values, or an array into its elements, dropping
+ * whitespace.
+ */
 function piecesOf(text: string): string[] {
   const pieces: string[] = [];
   let piece = '';
@@ -55,7 +62,7 @@ function piecesOf(text: string): string[] {
       const start = at++;
       while (text[at] !== '"') at += text[at] === '\\' ? 2 : 1;
       const literal = text.slice(start, at + 1);
-      // An escape like \u00e9 becomes its character, as in a string that is not nested.
+      // Decode escapes such as \u00e9, for consistency with top-level strings.
       piece += literal.includes('\\') ? JSON.stringify(JSON.parse(literal)) : literal;
       continue;
     }

@@ -4,21 +4,21 @@ import type { LineRange } from './csv-records.ts';
 /** Why lines were skipped. */
 export type SkipReason = 'title' | 'empty' | 'footer' | '--skip' | '--skip-footer';
 
-/** The report lists this many ranges for each reason, so that its memory is bounded. */
+/** The report lists at most this many ranges per reason, which bounds its memory. */
 const maxRanges = 1000;
-/** The report shows the text of this many lines of a title or a footer, up to this length. */
+/** The report quotes at most this many lines of a title or footer, truncated to this length. */
 const maxExcerptLines = 10;
 const maxExcerptLength = 100;
 
 interface Skipped {
   count: number;
-  /** How many of the lines are in `ranges`. */
+  /** The number of lines covered by `ranges`. */
   listed: number;
   readonly ranges: [first: number, last: number][];
   excerpt?: readonly string[];
 }
 
-/** Records what became of each line of a file: header, part of a row, or skipped. */
+/** Records whether each line of a file was the header, part of a row, or skipped. */
 export class LineAccount {
   headerLines = 0;
   rowLines = 0;
@@ -39,7 +39,9 @@ export class LineAccount {
     skipped.listed += count;
   }
 
-  /** Fetches the first lines of the title and the footer, so that the user can see what was left out. */
+  /**
+   * Reads the first lines of the title and the footer, so that the user can see what was skipped.
+   */
   async addExcerpts(read: (range: LineRange) => Promise<string[]>): Promise<void> {
     for (const [reason, skipped] of this.#skipped) {
       if (reason === 'empty') continue;
@@ -54,7 +56,7 @@ export class LineAccount {
     }
   }
 
-  /** The lines that were skipped, and a sum over all lines of the file. */
+  /** Lists the skipped lines, followed by totals for the whole file. */
   report(): string[] {
     let skippedLines = 0;
     const lines = [...this.#skipped].flatMap(

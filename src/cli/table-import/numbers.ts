@@ -2,19 +2,27 @@ import type { Value } from '../../protocol/values.ts';
 import type { DecimalMark, ThousandsMark } from './table.ts';
 
 export type NumberValue = Extract<Value, { type: 'integer' | 'float' }> & {
-  /** The number was written with more digits than a double holds. */
+  /** Set if the number had more digits than a double can hold. */
   readonly isRounded?: true;
 };
 
 /**
- * What the declared type of a column asks for. With `nothing`, a cell that may be a code is not a
- * number. With `exact`, a whole number is an integer however it is written.
+ * How cells are parsed as numbers, depending on the column's declared type. With `nothing`, the
+ * type does not call for a number, so a cell that might be an identifier, such as 007, stays text.
+ * With `float` and `exact`, such a cell is a number. With `exact`, a whole number also becomes an
+ * integer no matter how it is written.
  */
 export type Expectation = 'nothing' | 'float' | 'exact';
 
-/** Programs print a double with so many digits at most. A longer number is meant to be exact, and would be rounded. */
+/**
+ * Programs print at most this many digits for a double. A number with more digits was therefore not
+ * a double to begin with, and storing it as one would lose precision.
+ */
 const maxFloatDigits = 19;
-/** A double holds every decimal number with this many digits. */
+/**
+ * Any decimal number with at most this many significant digits survives conversion to a double and
+ * back.
+ */
 const safeDigits = 15;
 
 const plainInteger = /^(?:0|-?[1-9]\d{0,14})$/;
@@ -28,8 +36,9 @@ const decimalNumber = /^([-+]?)(?=\.?\d)(\d*)(?:\.(\d+))?(?:e([-+]?\d+))?$/i;
 const accountingNegative = /^\((.+)\)$|^(.+)[-−]$/;
 
 /**
- * Codes like 007, +49, +1.555.123.456 and 12E3. Whether a cell is a code must not depend on the
- * decimal mark: a cell that is a number with only one mark counts as proof of that mark.
+ * Matches identifiers that look like numbers, such as 007, +49, +1.555.123.456 and 12E3. The match
+ * must not depend on the decimal mark, because a cell that is a number with only one of the marks
+ * is taken as proof that the file uses that mark.
  */
 const code = /^[-+−]?(?:0\d|\d+e\d+$)|^\+(?:\d+|\d+(?:\.\d+){2,})$/i;
 const spacedCode = /^[-+−]?\d+(?: \d+)+$/;
@@ -42,19 +51,19 @@ const groupCharacters: Readonly<Record<ThousandsMark, string>> = {
   none: '',
 };
 
-/** One way to write numbers. */
+/** One convention for writing numbers. */
 export interface Notation {
   readonly mark: DecimalMark;
   readonly thousands: ThousandsMark | undefined;
-  /** Has the groups `sign`, `whole`, `fraction` and `exponent`. */
+  /** Has the named groups `sign`, `whole`, `fraction` and `exponent`. */
   readonly spelling: RegExp;
 }
 
-/** Without `thousands`, any of the usual marks may separate them. */
+/** Builds a notation. If `thousands` is undefined, any of the usual separators is accepted. */
 export function notationOf(mark: DecimalMark, thousands: ThousandsMark | undefined): Notation {
   const allowed = thousands ? groupCharacters[thousands] : Object.values(groupCharacters).join('');
   const group = `[${allowed.replace(mark, '')}]`;
-  // In India, the groups above the thousands have two digits.
+  // In Indian notation, the groups above the thousands have two digits.
   const indian = thousands === ',' ? '|[1-9]\\d?(?:,\\d\\d)+,\\d{3}' : '';
   const whole = `\\d*|[1-9]\\d{0,2}(?<group>${group})\\d{3}(?:\\k<group>\\d{3})*${indian}`;
   const spelling = new RegExp(
@@ -64,12 +73,18 @@ export function notationOf(mark: DecimalMark, thousands: ThousandsMark | undefin
   return { mark, thousands, spelling };
 }
 
-/** A shortcut for most integers in files. `numberIn` gives the same value. */
+/**
+ * A fast path for the common case of a plain integer. Where it returns a value, `numberIn` would
+ * return the same one.
+ */
 export function plainIntegerIn(cell: string): NumberValue | undefined {
   return plainInteger.test(cell) ? { type: 'integer', value: BigInt(Number(cell)) } : undefined;
 }
 
-/** A shortcut for most fractions in files, which a double holds. `numberIn` gives the same value. */
+/**
+ * A fast path for the common case of a plain decimal fraction that a double can hold. Where it
+ * returns a value, `numberIn` would return the same one.
+ */
 export function plainFractionIn(cell: string, mark: DecimalMark): NumberValue | undefined {
   if (!plainFraction[mark].test(cell)) return undefined;
   const text = mark === '.' ? cell : cell.replace(',', '.');
@@ -78,19 +93,22 @@ export function plainFractionIn(cell: string, mark: DecimalMark): NumberValue | 
   return isHeld ? { type: 'float', value } : undefined;
 }
 
-/** Whether a number is written like (8.50) or 8.50-. */
+/** Returns true if a number is written like (8.50) or 8.50-. */
 export function isAccountingNegative(cell: string): boolean {
   return accountingNegative.test(cell.trim());
 }
 
-/** Whether a cell is like (3) or 1995-, which may be a footnote or a period as well as an amount. */
+/**
+ * Returns true for a cell such as (3) or 1995-, which could just as well be a footnote or a date
+ * range as a negative amount.
+ */
 export function isBareNegative(cell: string): boolean {
   return /^\s*(?:\(\d+\)|\d+[-−])\s*$/.test(cell);
 }
 
 /**
- * The number in a cell, for evidence, typing and conversion alike. Returns undefined if the cell
- * has none, or if SQLite could not hold it.
+ * Parses the number in a cell. Notation detection, type inference and conversion all use it.
+ * Returns undefined if the cell is not a number, or if SQLite cannot store it.
  */
 export function numberIn(
   cell: string,
@@ -117,8 +135,8 @@ export function numberIn(
 }
 
 /**
- * The value of a number as JSON and SQL write it. Returns undefined if the text is no such number,
- * or if it is too large.
+ * Parses a number in JSON or SQL syntax. Returns undefined if the string is not such a number, or
+ * if it is too large.
  */
 export function decimalValue(text: string, expectation: Expectation): NumberValue | undefined {
   const [match, sign, whole = '', fraction, exponent] = decimalNumber.exec(text) ?? [];
@@ -143,25 +161,28 @@ function significantDigits(mantissa: string): string {
   return /[1-9](?:\d*[1-9])?/.exec(mantissa.replace('.', ''))?.[0] ?? '';
 }
 
-/** Whether a double gives these digits back, in its shortest form or at their precision. */
+/**
+ * Returns true if printing `value` reproduces these significant digits, either in its shortest form
+ * or when printed with the same number of digits.
+ */
 function isPrintedAs(value: number, digits: string): boolean {
   const printed = (decimals?: number): string =>
     significantDigits(value.toExponential(decimals).replace(/e.*/, ''));
   return printed() === digits || (digits.length <= 100 && printed(digits.length - 1) === digits);
 }
 
-/** Undefined: the integer has more than 64 bits. */
+/** Returns undefined if the integer doesn't fit in 64 bits. */
 function integerOf(digits: string): NumberValue | undefined {
-  // BigInt takes quadratic time.
+  // Reject long input before parsing it, because parsing a BigInt takes quadratic time.
   if (digits.length > 64) return undefined;
   const value = BigInt(digits);
   return BigInt.asIntN(64, value) === value ? { type: 'integer', value } : undefined;
 }
 
-/** The values that a column has had, and the type that holds them all unchanged. */
+/** Tracks the kinds of values in a column, to find the type that stores them all unchanged. */
 export class ValueKinds {
   #hasInteger = false;
-  /** An integer that a double would round. */
+  /** Whether the column has an integer that a double would round. */
   #hasLongInteger = false;
   hasFloat = false;
   hasText = false;
@@ -174,7 +195,7 @@ export class ValueKinds {
     else if (value.type !== 'null') this.hasText = true;
   }
 
-  /** `mixed`: no one type holds the values. */
+  /** The inferred type, or `mixed` if no single type fits all values. */
   get type(): ColumnType {
     const hasNumber = this.#hasInteger || this.hasFloat;
     if (this.hasText) return hasNumber ? 'mixed' : 'TEXT';
@@ -185,7 +206,7 @@ export class ValueKinds {
 
 export type ColumnType = 'INTEGER' | 'REAL' | 'TEXT' | 'mixed' | 'empty';
 
-/** Whether a column keeps its type with this value. */
+/** Returns true if a column of this type can store the value unchanged. */
 export function fits(type: ColumnType, value: Value): boolean {
   if (type === 'mixed' || value.type === 'null') return true;
   if (value.type === 'integer')
@@ -193,7 +214,7 @@ export function fits(type: ColumnType, value: Value): boolean {
   return type === (value.type === 'float' ? 'REAL' : 'TEXT');
 }
 
-/** Whether a double may be unable to hold an integer exactly. */
+/** Returns true if a double might not represent the integer exactly. */
 function isLong(integer: bigint): boolean {
   return !Number.isSafeInteger(Number(integer));
 }

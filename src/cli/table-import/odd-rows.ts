@@ -1,7 +1,7 @@
 import { counted } from '../../base/trace.ts';
 import type { CsvRecord } from './csv-records.ts';
 
-/** How many rows of one kind a file has, and the line of the first. */
+/** Counts the rows of one kind, and remembers the line of the first. */
 class Sightings {
   count = 0;
   firstLine = 0;
@@ -11,13 +11,20 @@ class Sightings {
   }
 }
 
-/** Notices rows that have the right number of cells, but are probably not what the user meant to load. */
+/**
+ * Detects rows that have the right number of cells, but are probably not what the user meant to
+ * load.
+ */
 export class OddRows {
   readonly #names: readonly string[];
   readonly #isLastUnnamed: boolean;
-  /** Files that were concatenated, or printed page by page, repeat their header. */
+  /** The rows that repeat the header, as happens in concatenated or paginated files. */
   readonly #headers = new Sightings();
-  /** If every line ends with a delimiter, a stray delimiter can shift cells without changing their number. */
+  /**
+   * The rows that have a value beyond the last named column. In a file whose lines all end with a
+   * delimiter, this reveals a row whose cells were shifted by a stray delimiter, even though it has
+   * the expected number of cells.
+   */
   readonly #overflows = new Sightings();
 
   /** @param width the number of cells in a row */
@@ -34,7 +41,7 @@ export class OddRows {
     if (this.#isLastUnnamed && cells.at(-1)?.trim()) this.#overflows.add(line);
   }
 
-  /** @param rows how many rows the file has */
+  /** @param rows the number of rows in the file */
   warnings(rows: number): string[] {
     const [headers, overflows] = [this.#headers, this.#overflows];
     const warnings: string[] = [];

@@ -3,8 +3,9 @@ import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
 
 /**
- * Counts the rows of a table that has an ON CONFLICT REPLACE clause, because SQLite does not report
- * the rows that this clause deletes. Returns undefined for other tables, which are spared the scan.
+ * Counts the rows of a table that has an ON CONFLICT REPLACE clause. SQLite doesn't report the rows
+ * that this clause deletes, so the caller derives their number from counts taken before and after
+ * the import. Returns undefined for other tables, to avoid scanning them.
  */
 export async function countIfReplacing(
   connection: DatabaseConnection,

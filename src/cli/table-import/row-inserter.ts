@@ -4,7 +4,10 @@ import { quotedName } from '../../formats/sql-names.ts';
 import type { Value } from '../../protocol/values.ts';
 import { type Chunk, type Row, shown, shownValue } from './table.ts';
 
-/** One statement inserts many rows: up to so many values, and about so many characters. */
+/**
+ * The limits of one multi-row INSERT: the number of values, and the approximate number of
+ * characters.
+ */
 const batchValues = 12_000;
 const batchLength = 1024 ** 2;
 
@@ -13,7 +16,7 @@ const maxShownValues = 12;
 
 const nullValue: Value = { type: 'null' };
 
-/** The table has refused one of the rows from `first` on, which are counted from 0. */
+/** Thrown when the table rejects one of `count` rows, starting at the zero-based index `first`. */
 export class RefusedRows extends Error {
   readonly first: number;
   readonly count: number;
@@ -28,26 +31,30 @@ export class RefusedRows extends Error {
   }
 }
 
-/** Where rows go. */
+/** The destination of the rows. */
 export interface InsertTarget {
   readonly connection: DatabaseConnection;
   readonly signal: AbortSignal | undefined;
   readonly table: string;
   readonly columns: readonly { readonly name: string; readonly hasDefault: boolean }[];
-  /** These rows get a statement each, which tells the one that the table refuses. */
+  /**
+   * The batch of rows that the table rejected in the previous attempt, if any. These rows are
+   * inserted one at a time, to find the offending one.
+   */
   readonly suspects: RefusedRows | undefined;
 }
 
 /**
- * Inserts rows while the caller parses the next ones. A statement leaves only when the one before it has succeeded: a failure may have ended the
- * transaction, and a later statement would then be committed by itself.
+ * Inserts rows while the caller parses the next ones. A statement is sent only after the previous
+ * one has succeeded, because a failure may end the transaction, and a later statement would then
+ * autocommit.
  */
 export class RowInserter {
-  /** The rows that were taken, and those of them that the table has got. */
+  /** The number of rows received, and how many of them were actually inserted. */
   readonly counts = { read: 0, inserted: 0 };
   readonly #target: InsertTarget;
   readonly #hasDefaults: boolean;
-  /** The columns that the rows of the batch set. */
+  /** The columns that the current batch sets. */
   #columns: readonly number[];
   #values: Value[] = [];
   #rowCount = 0;
@@ -61,7 +68,7 @@ export class RowInserter {
     this.#columns = [...target.columns.keys()];
   }
 
-  /** @throws RefusedRows, also for rows of earlier calls */
+  /** @throws RefusedRows, possibly for rows from an earlier call */
   async add({ lineOf, rows }: Chunk<Row>): Promise<void> {
     for (const [i, row] of rows.entries()) {
       const columns = this.#hasDefaults ? this.#columnsOf(row) : this.#columns;
@@ -80,18 +87,25 @@ export class RowInserter {
     }
   }
 
-  /** Inserts the last rows. */
+  /** Flushes the remaining rows. */
   async end(): Promise<void> {
     await this.#send();
     await this.#running;
   }
 
-  /** Resolves when the connection is free. Rejects as `add` does. */
+  /**
+   * Resolves when no statement is in flight. Rejects with `RefusedRows` if the table rejected the
+   * last statement's rows.
+   */
   get idle(): Promise<void> {
     return this.#running;
   }
 
-  /** A column with a default is left out where a row has no value. Returns the present list if that is the same. */
+  /**
+   * Returns the columns that the INSERT must set for a row. A column is omitted if it has a default
+   * and the row has no value for it. If these are the current batch's columns, returns `#columns`
+   * itself, so that the caller can compare by identity.
+   */
   #columnsOf(row: Row): readonly number[] {
     const { columns } = this.#target;
     const present = this.#columns;
@@ -131,7 +145,7 @@ export class RowInserter {
         throw new RefusedRows(error, detail, first, count, firstLine());
       },
     );
-    // The next call reports the failure.
+    // Avoid an unhandled rejection. The next call reports the failure.
     this.#running.catch(() => {});
   }
 
@@ -144,7 +158,7 @@ export class RowInserter {
   }
 }
 
-/** Shows the values of the columns that an error names, or those of the whole row. */
+/** Formats the values of the columns that an error mentions, or else those of the whole row. */
 function valuesAtFault(
   message: string,
   names: readonly string[],
@@ -160,7 +174,10 @@ function valuesAtFault(
   return texts.length === 0 ? '' : ` (${texts.join(', ')})`;
 }
 
-/** SQLITE_ERROR from a function in a constraint or trigger, SQLITE_TOOBIG, SQLITE_CONSTRAINT and SQLITE_MISMATCH. */
+/**
+ * Returns true for the errors that a row's values can cause: SQLITE_ERROR (1, from a function in a
+ * constraint or trigger), SQLITE_TOOBIG (18), SQLITE_CONSTRAINT (19) and SQLITE_MISMATCH (20).
+ */
 function isAboutRows(error: unknown): error is ClientError {
   return error instanceof ClientError && [1, 18, 19, 20].includes((error.wire ?? 0) & 0xff);
 }

@@ -4,22 +4,28 @@ import { createGunzip } from 'node:zlib';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { openTemporaryFile, writeTemporary } from '../../sqlite-file/temporary-file.ts';
 
-/** Rows of this many bytes are parsed at a time. Fewer objects then survive a collection of V8's young generation. */
+/**
+ * Rows are parsed in chunks of this size. With small chunks, fewer objects survive V8's
+ * young-generation GC.
+ */
 const chunkBytes = 64 * 1024;
 
-/** The bytes of a file, which can be read more than once. A gzipped file is unpacked. */
+/** An input file that can be read more than once. Gzipped files are decompressed transparently. */
 export class SourceFile {
-  /** For messages. */
+  /** The name to use in messages. */
   readonly name: string;
   readonly sizeBytes: number;
   readonly isGzipped: boolean;
-  /** Told how far the present reading has come. */
+  /**
+   * Called with the number of bytes that have been read so far in the current pass over the file.
+   */
   onRead: ((bytes: number) => void) | undefined;
   readonly #descriptor: number;
 
   /**
-   * Opens a file, or `input` for "-". A pipe is copied to a temporary file first: the database is not locked while a slow program writes.
-   * @param onCopied gets the number of bytes that have come through a pipe
+   * Opens a file, or `input` for "-". A pipe is first copied to a temporary file, so that the
+   * database isn't locked while a slow producer writes.
+   * @param onCopied called with the number of bytes read from the pipe so far
    */
   static async open(
     path: string,
@@ -50,7 +56,7 @@ export class SourceFile {
     if (!this.isGzipped) return yield* this.#stored();
     const unpacked = createGunzip({ chunkSize: chunkBytes });
     try {
-      // An error of the file reaches the loop over `unpacked`, too.
+      // Read errors also propagate to the loop over `unpacked`, so the callback can ignore them.
       yield* pipeline(Readable.from(this.#stored(), { highWaterMark: 1 }), unpacked, () => {});
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;

@@ -5,17 +5,21 @@ export class Tally {
   #count = 0;
   #first = '';
 
-  /** @param value as the warning shows it */
+  /** @param value the value as it should appear in the warning */
   add(value: string, line: number): void {
     if (this.#count++ === 0) this.#first = `${value} in line ${line}`;
   }
 
-  /** Forgets the values, before the file is read again. */
+  /** Resets the count before the file is read again. */
   reset(): void {
     this.#count = 0;
   }
 
-  /** The warning, if there were values. `word` gets a text like `2 values, first "x" in line 3`. */
+  /**
+   * Returns a one-element list with the warning, or an empty list if no values were counted. The
+   * `word` callback builds the warning's text from a summary such as `2 values, first "x" in line
+   * 3`.
+   */
   warnings(word: (values: string) => string): string[] {
     return this.#count === 0
       ? []
@@ -23,7 +27,7 @@ export class Tally {
   }
 }
 
-/** The warning about numbers that have more digits than a double holds. */
+/** Returns the warning about numbers with more digits than a double can hold. */
 export function roundingWarnings(column: string, rounded: Tally): string[] {
   return rounded.warnings(
     (values) =>

@@ -1,13 +1,17 @@
 import { shown } from './table.ts';
 
 /**
- * Notices cells like 1.10 beside cells like 1.9. Programs write numbers with a fixed count of
- * decimals or without trailing zeros, so a column that has both may hold versions or section numbers.
+ * Detects columns that mix cells such as 1.10 and 1.9. Programs write numbers either with a fixed
+ * number of decimals or without trailing zeros, so a column that does both may hold version or
+ * section numbers.
  */
 export class TrailingZeros {
   #fewestDecimals = Number.POSITIVE_INFINITY;
   #hasNegative = false;
-  /** The first of the cells with the most decimals that end with a zero. */
+  /**
+   * The cell that ends with a zero and has the most decimal places. If several tie, this is the
+   * first of them.
+   */
   #padded: { readonly cell: string; readonly line: number; readonly decimals: number } | undefined;
 
   /** @param cell digits with a decimal point or comma */

@@ -11,8 +11,9 @@ import {
 import type { SourceText } from './source-text.ts';
 
 /**
- * Returns the lines of a record if each of them would be a complete row by itself. Such a record
- * suggests that a stray quote has swallowed the rows below it.
+ * If a record spans several lines and each of them would be a complete row by itself, returns the
+ * cells of those lines. Such a record suggests that a stray quote has swallowed the rows below it.
+ * Returns undefined for any other record.
  */
 export function swallowedRows(
   record: CsvRecord,
@@ -27,9 +28,9 @@ export function swallowedRows(
 }
 
 /**
- * Spreadsheets quote the cells of a TSV file as in CSV, while databases and scripts write quotes as
- * ordinary characters. Reads the whole file both ways to see which kind it is.
- * @throws UsageError when both readings give complete but different rows
+ * Spreadsheets quote TSV cells as in CSV, while databases and scripts write quotes as ordinary
+ * characters. This parses the whole file both ways to find out which applies.
+ * @throws UsageError if both ways give complete but different rows
  */
 export async function usesQuotes(
   source: SourceText,
@@ -57,8 +58,10 @@ export async function usesQuotes(
   }
   if (plainMisfits !== misfits) return misfits < plainMisfits;
   if (swallowing === undefined) return true;
-  // Text inside a real cell would hardly line up into a column of figures. But a cell that is
-  // quoted because it needs to be shows a writer that quotes.
+  // Decide whether the lines inside the quotes are separate rows or the text of one cell. If they
+  // all have a number in the same column, they are probably rows, so quotes are ordinary
+  // characters. That conclusion does not hold if some other cell needs its quotes, which proves
+  // that the file uses quoting.
   const rows = swallowedRows(swallowing, dialect) ?? [];
   const linesUp = swallowing.cells.some((_, i) => rows.every((row) => isFigure(row[i])));
   if (linesUp && !hasQuotedCell) return false;

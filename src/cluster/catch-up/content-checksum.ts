@@ -2,8 +2,8 @@ import type { XXHash } from 'xxhash-wasm';
 import { loadHashing } from '../../base/hashing.ts';
 
 /**
- * Starts the checksum of the whole content of a snapshot. It does not depend on the hashes of pages: it finds a page that was
- * wrongly taken for equal.
+ * Starts a checksum over a snapshot's entire contents. It is independent of the page hashes, so it
+ * catches a page that was wrongly assumed to be identical.
  */
 export async function startChecksum(): Promise<XXHash<bigint>> {
   return (await loadHashing()).create64();

@@ -1,4 +1,4 @@
-/** A queue between two loops. */
+/** An async queue between a producer loop and a consumer loop. */
 export class Inbox<Item> {
   readonly #items: Item[] = [];
   #ended = false;
@@ -14,19 +14,19 @@ export class Inbox<Item> {
     this.#changed();
   }
 
-  /** No more items come. */
+  /** Signals that no more items will be pushed. */
   end(): void {
     this.#ended = true;
     this.#changed();
   }
 
-  /** From now on all readers get this error. */
+  /** Makes all pending and future reads reject with `error`. */
   fail(error: Error): void {
     this.#error ??= error;
     this.#changed();
   }
 
-  /** The next item. Undefined after the last one. */
+  /** Resolves to the next item, or to undefined once the queue has ended and drained. */
   async next(): Promise<Item | undefined> {
     await this.#until(() => this.#items.length > 0 || this.#ended);
     const item = this.#items.shift();
@@ -34,7 +34,7 @@ export class Inbox<Item> {
     return item;
   }
 
-  /** Resolves when fewer items than `length` wait. */
+  /** Resolves once fewer than `length` items are queued. */
   shorterThan(length: number): Promise<void> {
     return this.#until(() => this.#items.length < length);
   }

@@ -8,23 +8,29 @@ import {
 import { pagesInChunk } from '../../protocol/snapshot-messages.ts';
 import { wordBytes } from '../../protocol/words.ts';
 
-/** A chunk of the content of a snapshot. All chunks together, each with its pages behind `before`, are the content. */
+/**
+ * A chunk of a snapshot. Concatenating `before` and `pages` of every chunk reproduces the
+ * snapshot's contents.
+ */
 export interface SnapshotChunk {
-  /** Bytes that are no pages: the beginnings of databases, and the write-ahead logs that old C servers add. */
+  /**
+   * The non-page bytes that precede the pages: database headers, and the write-ahead logs that old
+   * releases of C dqlite include in their snapshots.
+   */
   readonly before: Buffer;
-  /** One character for each byte. Empty: there are no pages. */
+  /** The database name, decoded as Latin-1. Empty if the chunk has no pages. */
   readonly database: string;
-  /** The number of the first page. */
+  /** The page number of the first page. */
   readonly first: number;
   readonly pages: Buffer;
 }
 
-/** The most bytes that are no pages in one chunk. */
+/** The maximum number of non-page bytes in one chunk. */
 const longestBefore = pagesInChunk * pageBytes;
 
 /**
- * Cuts the content of a snapshot (protocol/snapshot-content.ts) into chunks. Each has memory of its own. Content of another format
- * has no pages.
+ * Splits a snapshot's contents (see protocol/snapshot-content.ts) into chunks, each with its own
+ * buffers. Contents in an unknown format are treated as non-page bytes.
  */
 export async function* chunksOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<SnapshotChunk> {
   const stream = new ByteStream(chunks);

@@ -12,51 +12,55 @@ import { Inbox } from './inbox.ts';
 import { pageHash } from './page-hash.ts';
 import { chunksOf, type SnapshotChunk } from './snapshot-chunks.ts';
 
-/** The dependencies of `SnapshotOffer`. */
 export interface SnapshotOfferDependencies {
   readonly header: InstallSnapshotHeader;
-  /** Another number than that of earlier offers to the same follower. */
+  /** An id that distinguishes this snapshot transfer from earlier ones to the same follower. */
   readonly offer: number;
   readonly data: SnapshotData;
   readonly clock: Clock;
-  /** How long the follower may take for an answer. */
+  /** The timeout for each response from the follower. */
   readonly answerTimeoutMs: number;
-  /** Sends a message. Resolves when it has left. */
+  /** Sends a message, and resolves once it has been written. */
   readonly write: (message: SnapshotMessage) => Promise<void>;
 }
 
-/** The most chunks, of 256 KiB each, that the leader holds until the follower has answered. More are only needed where an answer takes very long. */
+/**
+ * The maximum number of 256 KiB chunks that the leader buffers while it waits for the follower's
+ * responses. A larger window would only help if responses were very slow.
+ */
 const mostWaiting = 64;
 
 /**
- * Sends a snapshot to a follower, but only the pages that the follower lacks. It tells the hashes of some pages, the follower
- * answers which of them it does not have, and these are sent. Meanwhile the hashes of the next pages are on their way.
+ * Sends a follower only those pages of a snapshot that it is missing. The leader sends the hashes
+ * of a chunk of pages, the follower replies with the ones that it does not have, and the leader
+ * sends those. The exchange is pipelined, so the next chunks' hashes are already in flight.
  */
 export class SnapshotOffer {
-  /** The size of the pages that the follower lacked. */
+  /** The total size of the pages that the follower was missing. */
   lackedBytes = 0;
   readonly #deps: SnapshotOfferDependencies;
   readonly #answers = new Inbox<LackingPages>();
-  /** The pages that the follower has not answered yet, by the number of their chunk. */
+  /** The pages awaiting the follower's response, keyed by chunk number. */
   readonly #waiting = new Map<number, Buffer>();
 
   constructor(deps: SnapshotOfferDependencies) {
     this.#deps = deps;
   }
 
-  /** The follower has answered. */
+  /** Handles a response from the follower. */
   answered(answer: LackingPages): void {
     if (answer.offer === this.#deps.offer) this.#answers.push(answer);
   }
 
-  /** The connection has ended. */
+  /** Aborts the transfer because the connection has closed. */
   fail(error: Error): void {
     this.#answers.fail(error);
   }
 
   /**
-   * Sends everything. Returns false if the follower has no pages at all, and wants the snapshot whole: that is faster. Rejects when the
-   * follower does not answer, or when the snapshot cannot be read.
+   * Runs the transfer. Returns false if the follower has no pages at all and asks for the full
+   * snapshot, which is faster in that case. Rejects if the follower does not respond or the
+   * snapshot cannot be read.
    */
   async send(): Promise<boolean> {
     const { data, header, offer, write } = this.#deps;
@@ -75,7 +79,7 @@ export class SnapshotOffer {
       const hashes = hashesOf(next);
       await write({ kind: 'pageHashes', term, chunk, before, database, first, hashes });
       chunk++;
-      // Heartbeats must not wait for the hashes of many chunks.
+      // Yield to the event loop, so that hashing many chunks does not delay heartbeats.
       await new Promise<void>((resolve) => this.#deps.clock.nextTurn(resolve));
     }
     while (this.#waiting.size > 0) await this.#serve();
@@ -83,7 +87,7 @@ export class SnapshotOffer {
     return true;
   }
 
-  /** Waits for the next answer, and sends what it asks for. */
+  /** Waits for the next response, and sends the pages that it requests. */
   async #serve(): Promise<void> {
     const { chunk, lacking } = await this.#nextAnswer();
     const pages = this.#waiting.get(chunk);

@@ -1,16 +1,17 @@
 import type { Instant } from '../../base/ids.ts';
 
 /**
- * Measures how long appends to the log take, from the request until the entries are on disk. The time includes waiting for
- * earlier writes, like the time that a follower takes to answer. Appends end in the order in which they began.
+ * Measures the latency of log appends, from the request until the entries are durable. This
+ * includes time spent queued behind earlier writes, which makes it comparable with a follower's
+ * response time. Appends complete in the order in which they were issued.
  */
 export class AppendTimes {
-  /** When each append that is under way began. */
+  /** The start times of the appends in flight. */
   readonly #underWay: Instant[] = [];
   readonly #measured: (ms: number) => void;
   #smoothedMs: number | undefined;
 
-  /** @param measured called with the time of each append */
+  /** @param measured called with the latency of each append */
   constructor(measured: (ms: number) => void) {
     this.#measured = measured;
   }
@@ -29,8 +30,8 @@ export class AppendTimes {
   }
 
   /**
-   * The smoothed time of an append, or the time of the oldest append under way if that is longer. Undefined before the first
-   * append.
+   * Returns the smoothed append latency, or the age of the oldest append in flight if that is
+   * greater. Returns undefined before the first append.
    */
   milliseconds(now: Instant): number | undefined {
     const oldest = this.#underWay[0];

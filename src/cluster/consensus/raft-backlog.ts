@@ -1,6 +1,7 @@
 /**
- * Counts bytes from peers that wait for the disk or for the state machine. Above the limit this server stops reading from
- * peers. It reads again when half of the limit is left.
+ * Applies backpressure to peers by counting received bytes that are still waiting for the disk or
+ * the state machine. Reading from peers pauses above the limit, and resumes once the backlog has
+ * dropped to half of it.
  */
 export class Backlog {
   readonly #limitBytes: number;
@@ -20,7 +21,7 @@ export class Backlog {
     return this.#bytes;
   }
 
-  /** Resolves when at most half of the limit is left. */
+  /** Resolves once the backlog is at most half the limit. */
   untilLow(): Promise<void> {
     if (this.#isLow()) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push(resolve));

@@ -2,19 +2,19 @@ import { Histogram, type HistogramCounts } from '../../base/histogram.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Transition } from '../../raft/events.ts';
 
-/** What has happened on the Raft thread since the start of the server. */
+/** The Raft thread's counters since server startup. */
 export type RaftCounts = {
-  /** Elections in which this server was a candidate. */
+  /** The number of elections in which this server was a candidate. */
   readonly elections: number;
-  /** How often this server has learned of a new leader. */
+  /** The number of times that this server has learned of a new leader. */
   readonly leaderChanges: number;
-  /** How long appends to the log took, until they were on disk. */
+  /** The time that log appends took to become durable. */
   readonly appends: HistogramCounts;
-  /** Bytes of the entries that were appended. */
+  /** The total size of the appended entries. */
   readonly appendedBytes: number;
-  /** How long this server took to write its snapshots. */
+  /** The time that this server took to write its snapshots. */
   readonly snapshots: HistogramCounts;
-  /** Snapshots that this server got from a leader. */
+  /** The number of snapshots received from a leader. */
   readonly receivedSnapshots: number;
 };
 
@@ -23,7 +23,7 @@ const appendBucketsMs = [
 ];
 const snapshotBucketsMs = [10, 100, 1000, 10_000, 60_000, 600_000];
 
-/** Counts what happens on the Raft thread, for metrics. */
+/** Counts events on the Raft thread for the metrics. */
 export class RaftCounter {
   readonly appends = new Histogram(appendBucketsMs);
   readonly snapshots = new Histogram(snapshotBucketsMs);

@@ -26,52 +26,60 @@ import { AppendTimes } from './append-times.ts';
 import { Backlog } from './raft-backlog.ts';
 import { RaftCounter, type RaftCounts } from './raft-counts.ts';
 
-/** Settings of Raft and its links on one server. Plain data, which may cross to another thread. */
+/** One server's Raft and peer settings. This is plain data, so it can be sent to another thread. */
 export interface RaftNodeOptions {
-  /** Id and address of this server. The address is exactly that of the configuration. */
+  /**
+   * This server's id and address. The address must exactly match this server's address in the Raft
+   * configuration (the member list).
+   */
   readonly self: Sender;
-  /** Addresses of servers that this server was told to join. */
+  /** The addresses of the servers that this server was configured to join. */
   readonly join: readonly string[];
   readonly raft: RaftOptions;
   readonly peers: PeerLimits;
-  /** Bytes from peers that may wait for the disk and for the state machine. Then this server stops reading from peers. */
+  /**
+   * How many bytes from peers may be queued for the disk and the state machine before this server
+   * stops reading from peers.
+   */
   readonly backlogBytes: number;
 }
 
-/** The dependencies of `RaftNode`. */
 export interface RaftNodeDependencies
   extends Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease' | 'onApplied' | 'fatal'> {
   readonly store: RaftStore;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** How to reach other servers. Tests replace the sockets. */
+  /** Connects to other servers. Tests substitute fake sockets. */
   readonly dial?: Dial;
   readonly trace?: Trace;
-  /** How to ask other servers about their cluster. Tests replace the client library. */
+  /** Queries other servers about their cluster. Tests substitute a fake for the client library. */
   readonly questions?: PeerQuestions;
 }
 
-/** What Raft knows of this server and of the others. */
+/** Raft's view of this server and its peers. */
 export interface RaftNodeStatus {
   /** Undefined until the log is loaded. */
   readonly raft: RaftStatus | undefined;
   readonly peers: readonly PeerStatus[];
-  /** See RaftNodeOptions. */
+  /**
+   * The number of bytes received from peers that are still queued for the disk or the state
+   * machine. See `RaftNodeOptions.backlogBytes`.
+   */
   readonly backlogBytes: number;
-  /** How long appends to this server's log take at present. Undefined before the first one. */
+  /** The current latency of appends to this server's log. Undefined before the first append. */
   readonly appendMs: number | undefined;
   readonly counts: RaftCounts;
 }
 
-/** After this time without traffic the kernel checks whether the other end of a connection still exists. */
+/** The idle time after which the kernel starts sending TCP keepalive probes. */
 const KEEP_ALIVE_AFTER_MS = 3000;
 
 const never = Number.NEGATIVE_INFINITY as Instant;
 
-/** Raft with its log and its links to the other servers. */
+/** Bundles Raft with its log and its connections to the other servers. */
 export class RaftNode {
-  /** Takes the requests of the main thread. */
+  /** Receives the main thread's requests. */
   readonly driver: Driver;
   readonly #deps: RaftNodeDependencies;
   readonly #peers: Peers;
@@ -136,28 +144,40 @@ export class RaftNode {
     });
   }
 
-  /** Loads the log, restores the newest snapshot into the machine, and takes part from then on. */
+  /**
+   * Loads the log, restores the state machine from the latest snapshot, and starts participating in
+   * the cluster.
+   */
   start(): Promise<void> {
     return this.driver.start();
   }
 
-  /** Takes over a connection whose other end sent CONNECT. */
+  /** Takes over a connection on which a peer has sent CONNECT. */
   adopt(stream: Readable, sender: Introduction, leftover: Buffer): void {
     if (stream instanceof Socket) stream.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);
     this.#peers.adopt(stream, sender, leftover);
   }
 
-  /** See `Peers.useCluster`. */
+  /**
+   * Starts announcing this cluster name to peers, and rejecting peers that announce a different
+   * one.
+   */
   useCluster(name: string): void {
     this.#peers.useCluster(name);
   }
 
-  /** Entries of this size were sent to a state machine on another thread. */
+  /**
+   * Must be called when entries totaling `bytes` are sent to a state machine on another thread.
+   * They count toward the backlog, which limits reading from peers, until they have been applied.
+   */
   handedOut(bytes: number): void {
     this.#backlog.add(bytes);
   }
 
-  /** That state machine has applied entries of this size. */
+  /**
+   * Subtracts from the backlog once the state machine on the other thread has applied entries
+   * totaling `bytes`.
+   */
   applied(bytes: number): void {
     this.#backlog.remove(bytes);
   }
@@ -172,7 +192,10 @@ export class RaftNode {
     };
   }
 
-  /** Takes no more part: closes the links, and closes the store after its writes. */
+  /**
+   * Stops participating in the cluster. Closes the peer connections, then closes the store once its
+   * writes have completed.
+   */
   async stop(): Promise<void> {
     this.#deps.onLease(never, 0 as Term);
     const idle = this.driver.stop();
@@ -187,14 +210,16 @@ export class RaftNode {
     if (transition.state !== 'leader') this.#peers.abandonSnapshots();
   }
 
-  /** The store, with its writes measured and counted as backlog. */
+  /** Wraps the store so that its writes are timed and counted toward the backlog. */
   #countedStore(): RaftStore {
     const { clock, store } = this.#deps;
     return {
       ...(store.space === undefined ? {} : { space: store.space }),
       load: (onSnapshot) => store.load(onSnapshot),
       persist: async (write) => {
-        // A leader writes its own proposals. Not reading from followers would only delay their answers.
+        // Reading from peers pauses when too many bytes are waiting for the disk (the backlog), but
+        // a leader's writes do not count. They are its own proposals rather than data from peers,
+        // so pausing would only delay the followers' acknowledgements.
         const size = bytesOf(write);
         const bytes = this.driver.transition?.state === 'leader' ? 0 : size;
         this.#counter.appendedBytes += size;

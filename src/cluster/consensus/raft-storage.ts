@@ -4,13 +4,13 @@ import { type DiskBackend, openDisk } from '../../storage/disk/open-disk.ts';
 import { DiskRaftStore } from '../../storage/raft-store.ts';
 import type { DiskRaftStoreOptions } from '../../storage/store-options.ts';
 
-/** Where the log is and how it is written. Plain data, which may cross to another thread. */
+/** Where and how the log is written. This is plain data, so it can be sent to another thread. */
 export interface RaftStorageOptions
   extends Omit<DiskRaftStoreOptions, 'disk' | 'clock' | 'logger' | 'onCheckpointDue'> {
   readonly disk: DiskBackend | 'auto';
 }
 
-/** Opens the log, the vote and the snapshots in a data directory, for the calling thread. */
+/** Opens the log, vote and snapshots in a data directory for use by the calling thread. */
 export function openRaftStore(
   options: RaftStorageOptions,
   clock: Clock,

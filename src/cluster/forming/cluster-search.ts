@@ -14,10 +14,9 @@ import type { Disk } from '../../storage/disk/disk.ts';
 import { Formation } from './formation.ts';
 import type { FoundingRules } from './next-step.ts';
 
-/** How long another server may take to answer. */
+/** The timeout for a query to another server. */
 const ASK_TIMEOUT_MS = 2000;
 
-/** The dependencies of `ClusterSearch`. */
 export interface ClusterSearchDependencies {
   readonly config: Config;
   readonly version: string;
@@ -27,16 +26,22 @@ export interface ClusterSearchDependencies {
   /** Connects to the other servers. */
   readonly dial: Dial;
   readonly logger: Logger;
-  /** Called when this server waits for others, and when the reason changes. */
+  /** Called when this server starts waiting for others, and whenever the reason changes. */
   readonly onWaiting: ((because: string) => void) | undefined;
 }
 
-/** Finds or founds the cluster of a server that was started with --cluster and has no data. Raft begins only afterwards. */
+/**
+ * Discovers or bootstraps the cluster for a server that was started with --cluster and has no data.
+ * Raft does not start until this has finished.
+ */
 export class ClusterSearch {
   readonly #deps: ClusterSearchDependencies;
   readonly #formation: Formation;
 
-  /** Undefined when the server needs no search: it has data, has joined a cluster, or was started without --cluster. */
+  /**
+   * Returns undefined if no search is needed, because the server has data, has already joined a
+   * cluster, or was started without --cluster.
+   */
   static async of(deps: ClusterSearchDependencies): Promise<ClusterSearch | undefined> {
     const { config, directory, disk } = deps;
     if (config.cluster === undefined || !(await isFresh(disk, directory.path))) return undefined;
@@ -64,17 +69,17 @@ export class ClusterSearch {
     });
   }
 
-  /** Why this server still waits. Empty at first. */
+  /** Why this server is still waiting. Initially empty. */
   get because(): string {
     return this.#formation.because;
   }
 
-  /** Answers another server, while this one has no cluster. */
+  /** Responds to another server's query while this one has no cluster yet. */
   report(proposal: Founding | undefined): Report {
     return this.#formation.answer(proposal);
   }
 
-  /** Resolves when the data directory belongs to a cluster. Rejects when `signal` is aborted. */
+  /** Resolves once the data directory belongs to a cluster. Rejects if `signal` is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { directory, disk, identity, logger } = this.#deps;
     const way = await this.#formation.run(signal);
@@ -86,7 +91,8 @@ export class ClusterSearch {
     }
     const { founding } = way;
     const { cluster, founders } = founding;
-    // The log comes last: with a log, this server is a member. A crash before it leaves a server without a cluster.
+    // Write the log last, because having a log is what makes this server a member. If the server
+    // crashes before then, it restarts as an empty server that belongs to no cluster.
     await directory.writeFounding(founding);
     await directory.writeCluster(founders);
     await bootstrap(disk, directory.path, { servers: founders });
@@ -95,7 +101,10 @@ export class ClusterSearch {
   }
 }
 
-/** Asks another server. Answers in its place if it is a C server or an older dqlited. */
+/**
+ * Queries another server for its identity and cluster state. Servers that run C dqlite or an older
+ * dqlited release do not support this request, so a report is synthesized for them.
+ */
 async function ask(
   dial: Dial,
   address: string,

@@ -5,8 +5,9 @@ import { UsageError } from '../../base/errors.ts';
 import type { Config } from '../../operations/settings/config.ts';
 
 /**
- * The address of this server. Without --address it is the one in --cluster that belongs to this machine.
- * @throws UsageError when none belongs to it, or several do
+ * Returns this server's address. Without --address, it is the entry in --cluster that belongs to
+ * this machine.
+ * @throws UsageError unless exactly one entry belongs to this machine
  */
 export async function ownAddress(
   config: Config,
@@ -29,8 +30,10 @@ export async function ownAddress(
 }
 
 /**
- * Without --address a server keeps the address that it remembers, as long as this address leads to its machine, and the list has the
- * same port for it. Otherwise the address in --cluster counts as given.
+ * Decides whether this server's address in --cluster overrides the address stored in its data
+ * directory (`remembered`). Without --address, the server keeps the stored address as long as it
+ * still resolves to this machine and has the same port as the one in --cluster. Otherwise, the
+ * address in --cluster is treated as if it had been given with --address.
  */
 export async function withNewAddress(
   config: Config,

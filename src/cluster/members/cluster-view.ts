@@ -16,10 +16,9 @@ import { logsOfMembers } from './follower-watch.ts';
 import { LeaderInquiry } from './leader-inquiry.ts';
 import { NewestEntryQuestions } from './newest-entry.ts';
 
-/** How long a server may take to say who it is. */
+/** The timeout for asking a server to identify itself. */
 const REPORT_TIMEOUT_MS = 2000;
 
-/** The dependencies of `clusterView`. */
 export interface ClusterViewDependencies extends Pick<ClusterView, 'feedPiece' | 'report'> {
   readonly config: Config;
   readonly self: ServerId;
@@ -31,7 +30,7 @@ export interface ClusterViewDependencies extends Pick<ClusterView, 'feedPiece' |
   readonly signal: AbortSignal;
 }
 
-/** Answers the questions of clients and servers about this cluster. */
+/** Creates the object that answers queries about this cluster from clients and other servers. */
 export function clusterView(deps: ClusterViewDependencies): ClusterView {
   const { config, dial, raft, report, self, signal } = deps;
   const { consensus } = raft;
@@ -59,7 +58,7 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
     findLeader: () => inquiry.findLeader(),
     memberLogs: async () => {
       const status = await raft.status().catch(() => {
-        // Raft has stopped, because this server stops.
+        // Raft has stopped because this server is shutting down.
         throw DqliteError.of('notLeader');
       });
       return memberLogs(config, status);
@@ -69,7 +68,8 @@ export function clusterView(deps: ClusterViewDependencies): ClusterView {
 
 function watchDataAge({ dial, machine, raft, signal }: ClusterViewDependencies): DataAge {
   const { consensus } = raft;
-  // It has a connection of its own, because a question cancels the one before on the same connection.
+  // Poll the leader over a dedicated connection. Each new request cancels the one pending on the
+  // same connection, so sharing a connection would cancel other callers' requests.
   const questions = new NewestEntryQuestions({ consensus, dial, signal });
   const newestEntry = () => questions.ask();
   const age = new DataAge({ clock: nodeClock, consensus, machine, newestEntry });
@@ -82,7 +82,10 @@ function watchDataAge({ dial, machine, raft, signal }: ClusterViewDependencies):
   return age;
 }
 
-/** How well the logs of the members follow the log of this server. Empty unless this server leads. */
+/**
+ * Returns how closely each member's log tracks this server's. Empty unless this server is the
+ * leader.
+ */
 export function memberLogs(config: Config, { raft }: RaftNodeStatus): MemberLog[] {
   return raft === undefined ? [] : logsOfMembers(raft, nodeClock.now(), electionTimeoutMs(config));
 }

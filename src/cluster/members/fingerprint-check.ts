@@ -4,24 +4,32 @@ import type { Server } from '../../protocol/log.ts';
 import type { Fingerprint, Report } from '../../protocol/report.ts';
 import { majority } from '../../raft/quorum.ts';
 
-/** The dependencies of `FingerprintCheck`. */
 export interface FingerprintCheckDependencies {
   readonly self: bigint;
   readonly members: () => readonly Server[];
-  /** Rejects when the member does not answer, or does not know this question. */
+  /**
+   * Fetches a member's report, which includes its fingerprint. Rejects if the member does not
+   * respond or does not support the request.
+   */
   readonly report: (address: string) => Promise<Report>;
-  /** Called when most servers agree that this one has other data. @param others the addresses of these servers */
+  /**
+   * Called when a majority of servers agree on a fingerprint that differs from this server's.
+   * @param others the addresses of those servers
+   */
   readonly onWrong: (others: readonly string[]) => void;
   readonly clock: Pick<Clock, 'after'>;
   readonly logger: Logger;
 }
 
-/** When the others are asked: large databases take a while. */
+/**
+ * The delays before the first, second and third attempt to fetch the other servers' fingerprints
+ * (checksums of their databases), which can take a while to compute for large databases.
+ */
 const ASK_AFTER_MS = [2000, 10_000, 60_000];
 
 /**
- * Compares the databases of this server with those of the others. Raft keeps them equal. They can differ only after a fault: of the memory,
- * of a disk, or of this program.
+ * Compares this server's databases with those of the other members. Raft keeps them identical, so
+ * they can only diverge through a memory fault, a disk fault or a bug.
  */
 export class FingerprintCheck {
   readonly #deps: FingerprintCheckDependencies;
@@ -31,7 +39,10 @@ export class FingerprintCheck {
     this.#deps = deps;
   }
 
-  /** Asks the others for theirs. A newer fingerprint takes the place of this one. */
+  /**
+   * Schedules a comparison of `own` with the other members' fingerprints. A newer fingerprint
+   * supersedes a pending comparison.
+   */
   compare(own: Fingerprint, attempt = 0): void {
     this.#timer?.cancel();
     const afterMs = ASK_AFTER_MS[attempt];

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import type { Clock } from '../../base/clock.ts';
 import { type Fingerprint, fingerprintStep } from '../../protocol/report.ts';
 
-/** A database whose committed version can be read while it changes. */
+/** A database whose committed version can be pinned and read while writes continue. */
 export interface FingerprintSource {
   readonly name: string;
   pinCommitted(): {
@@ -12,27 +12,29 @@ export interface FingerprintSource {
   };
 }
 
-/** The dependencies of `Fingerprints`. */
 export interface FingerprintDependencies {
-  /** How often a fingerprint is taken, in milliseconds. 0: never. */
+  /** The interval between fingerprints. 0 disables them. */
   readonly intervalMs: number;
   readonly clock: Pick<Clock, 'nextTurn'>;
   readonly wallClockMs: () => number;
-  /** All databases that the log has created. */
+  /** Returns all databases that were created through the log. */
   readonly databases: () => Iterable<FingerprintSource>;
   readonly onTaken: (fingerprint: Fingerprint) => void;
 }
 
 const PAGE_BYTES = 4096;
-/** Pages of one turn: less than a millisecond. */
+/** The number of pages checksummed per event loop turn, which takes less than a millisecond. */
 const PAGES_A_TURN = 128;
 
 /**
- * Takes fingerprints of the databases. All servers begin at the first fitting entry after the same moment, for example after each full hour, so
- * they can compare them. If the clocks of two servers differ by more than the pause between two such entries, they try again the next time.
+ * Computes fingerprints (checksums) of the databases. Fingerprints are comparable only if they are
+ * computed at the same log index, so all servers use the same rule: once a new wall-clock interval
+ * begins, such as a new hour, they pick the next index that is a multiple of `fingerprintStep`. If
+ * clock skew makes two servers pick different indexes, their fingerprints cannot be compared until
+ * the next interval.
  */
 export class Fingerprints {
-  /** The newest one. */
+  /** The latest fingerprint. */
   last: Fingerprint | undefined;
   readonly #deps: FingerprintDependencies;
   readonly #buffer = Buffer.alloc(PAGES_A_TURN * PAGE_BYTES);
@@ -44,7 +46,7 @@ export class Fingerprints {
     this.#interval = this.#present();
   }
 
-  /** Call this after each entry that was applied. */
+  /** Must be called after each entry is applied. */
   applied(index: number): void {
     if (index % fingerprintStep !== 0 || this.#deps.intervalMs === 0) return;
     const interval = this.#present();
@@ -53,7 +55,9 @@ export class Fingerprints {
     void this.#take(index);
   }
 
-  /** The number of the present interval. */
+  /**
+   * Returns the sequence number of the current wall-clock interval, counted from the Unix epoch.
+   */
   #present(): number {
     return Math.floor(this.#deps.wallClockMs() / this.#deps.intervalMs);
   }

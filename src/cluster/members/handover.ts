@@ -8,10 +8,12 @@ import type { Config } from '../../operations/settings/config.ts';
 import type { PlaceInCluster } from './place-in-cluster.ts';
 import { handOverVote } from './role-handover.ts';
 
-/** The part of --stop-timeout that the handover may take. */
+/**
+ * The fraction of --stop-timeout that a stopping server may spend handing its leadership and voter
+ * role to other servers.
+ */
 const HANDOVER_SHARE = 0.5;
 
-/** The dependencies of `handOver`. */
 export interface HandoverDependencies {
   readonly config: Config;
   readonly self: ServerId;
@@ -23,8 +25,9 @@ export interface HandoverDependencies {
 }
 
 /**
- * Before this server stops: gives its leadership and its vote to other servers. So the cluster does not have to notice the
- * loss of its leader first. Resolves to whether the cluster has other voters. Failures are only logged.
+ * Hands this server's leadership and voter role to other servers before it shuts down, so that the
+ * cluster does not have to detect the loss of its leader. Resolves to whether the cluster has other
+ * voters. Failures are only logged.
  */
 export async function handOver(deps: HandoverDependencies): Promise<boolean> {
   const { config, consensus, dial, logger, self } = deps;
@@ -39,14 +42,15 @@ export async function handOver(deps: HandoverDependencies): Promise<boolean> {
   return true;
 }
 
-/** Resolves when this server knows the new leader. */
+/** Transfers leadership, and resolves once this server knows the new leader. */
 async function handOverLeadership(
   { consensus, logger, place }: HandoverDependencies,
   signal: AbortSignal,
 ): Promise<void> {
   try {
     const transfer = () => untilAborted(consensus.transfer(undefined), signal);
-    // The first choice may have hung a moment ago. By the retry its silence shows, and another voter is chosen.
+    // The voter that was chosen first may have just become unresponsive. Retry once: by then the
+    // leader has noticed, and chooses another voter.
     await transfer().catch((error: unknown) => {
       if (error instanceof DqliteError && error.code === 'transferFailed') return transfer();
       throw error;

@@ -7,7 +7,6 @@ import { anySignal } from '../../base/signals.ts';
 import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 
-/** The dependencies of `LeaderInquiry`. */
 export interface LeaderInquiryDependencies {
   readonly self: ServerId;
   readonly consensus: Pick<Consensus, 'latest'>;
@@ -18,28 +17,31 @@ export interface LeaderInquiryDependencies {
   readonly signal: AbortSignal;
 }
 
-/** The longest search for a leader. A planned change of leader takes some tens of milliseconds. */
+/** The time limit for finding a leader. A planned leadership change takes tens of milliseconds. */
 const LONGEST_SEARCH_MS = 1000;
-/** The pause between two rounds of questions. */
+/** The delay between rounds of queries. */
 const PAUSE_MS = 20;
-/** How long the result of a search is used for further clients. */
+/** How long the result of a search is cached for other clients. */
 const KEPT_MS = 250;
 
 /**
- * Finds the leader by asking the voters. Spares and removed servers need this, because the leader sends them no messages. So
- * does a leader that was demoted, to tell its clients which server leads now.
+ * Finds the leader by querying the voters. Spares and removed servers need this because the leader
+ * sends them no messages. A demoted leader also uses it to redirect its clients to the new leader.
  */
 export class LeaderInquiry {
   readonly #deps: LeaderInquiryDependencies;
   #search: Promise<Leader | undefined> | undefined;
-  /** Until when the result of the last search is used. Infinity while a search is under way. */
+  /** When the cached search result expires. Infinity while a search is in progress. */
   #keptUntil = 0;
 
   constructor(deps: LeaderInquiryDependencies) {
     this.#deps = deps;
   }
 
-  /** Resolves to the leader, or to undefined when no voter names one. Calls at the same time share one search. */
+  /**
+   * Resolves to the leader, or to undefined if no voter knows one. Concurrent calls share one
+   * search.
+   */
   findLeader(): Promise<Leader | undefined> {
     const { clock } = this.#deps;
     if (this.#search !== undefined && clock.now() < this.#keptUntil) return this.#search;
@@ -70,8 +72,8 @@ export class LeaderInquiry {
 }
 
 /**
- * The leader that the server at `address` names. Rejects when it names this server: it has not heard yet that this server
- * does not lead any more.
+ * Returns the leader according to the server at `address`. Rejects if the response names this
+ * server, since that means the other server has not yet learned that this one stepped down.
  */
 async function anotherLeader(
   address: string,

@@ -3,28 +3,34 @@ import type { ServerId } from '../../base/ids.ts';
 import { knownFormats, type Report } from '../../protocol/report.ts';
 import type { Configuration } from '../../raft/types.ts';
 
-/** How often members are asked again that did not answer, or have an older version. */
+/** The retry interval for members that did not respond or run an older version. */
 const INTERVAL_MS = 10_000;
 
-/** The dependencies of `MemberFormats`. */
 export interface MemberFormatsDependencies {
   readonly self: ServerId;
   readonly clock: Clock;
-  /** The newest configuration of this server's log. */
+  /** Returns the latest configuration in the local log. */
   readonly configuration: () => Configuration;
-  /** Asks a member for its report. Rejects when it does not answer, or does not know this question. */
+  /**
+   * Fetches a member's report. Rejects if the member does not respond or does not support the
+   * request.
+   */
   readonly report: (address: string) => Promise<Report>;
-  /** Called with whether all members know all formats of this version. */
+  /**
+   * Called with true if every member supports all the log entry formats that this version can
+   * write, and with false otherwise.
+   */
   readonly onAnswer: (all: boolean) => void;
 }
 
 /**
- * Finds out whether all members know the formats of log entries that this version can write. Every server does this, and remembers
- * the answers: the next leader then knows them although a member may be away.
+ * Determines whether all members support the log entry formats that this version can write. Every
+ * server checks and caches the results, so that a newly elected leader already has them, even for a
+ * member that is down.
  */
 export class MemberFormats {
   readonly #deps: MemberFormatsDependencies;
-  /** Members that know all formats. */
+  /** The members known to support all formats. */
   readonly #able = new Set<ServerId>();
   readonly #asking = new Set<ServerId>();
   #timer: Timer | undefined;
@@ -35,7 +41,7 @@ export class MemberFormats {
     this.#able.add(deps.self);
   }
 
-  /** Works until `stop`. */
+  /** Polls the members until `stop` is called. */
   start(): void {
     this.placeChanged();
     this.#timer = this.#deps.clock.after(INTERVAL_MS, () => this.start());
@@ -46,7 +52,7 @@ export class MemberFormats {
     this.#timer?.cancel();
   }
 
-  /** Call this when the members may have changed. */
+  /** Call this whenever the membership may have changed. */
   placeChanged(): void {
     if (this.#stopped) return;
     const { servers } = this.#deps.configuration();
@@ -61,7 +67,7 @@ export class MemberFormats {
       const { formats = 0, id: found } = await this.#deps.report(address);
       if (found === id && formats >= knownFormats) this.#able.add(id);
     } catch {
-      // It is asked again later.
+      // Ignore the error. The member is queried again on the next poll.
     }
     this.#asking.delete(id);
     if (this.#able.has(id)) this.placeChanged();

@@ -8,7 +8,6 @@ import type { Leader } from '../../gateway/ports/cluster-view.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import type { EntryName } from '../../protocol/log.ts';
 
-/** The dependencies of `NewestEntryQuestions`. */
 export interface NewestEntryDependencies {
   readonly consensus: Pick<Consensus, 'latest'>;
   /** Connects to other servers. */
@@ -17,14 +16,17 @@ export interface NewestEntryDependencies {
   readonly signal: AbortSignal;
 }
 
-/** How long it may take to connect to the leader. */
+/** The timeout for connecting to the leader. */
 const CONNECT_MS = 1000;
-/** A leader that does not know the question, such as a server of C dqlite, is not asked again for this time. */
+/**
+ * How long to wait before asking a leader for its latest entry again, after it has rejected that
+ * request as unsupported, as a C dqlite server does.
+ */
 const REFUSED_MS = 10_000;
-/** The answer has two numbers. */
+/** The maximum response size. It can be small, because a response contains only two numbers. */
 const MAX_ANSWER_BYTES = 4096;
 
-/** Asks the leader for its newest entry, over a connection that stays open. */
+/** Asks the leader for its latest entry, over a persistent connection. */
 export class NewestEntryQuestions {
   readonly #deps: NewestEntryDependencies;
   #link: { readonly leader: ServerId; readonly connection: Connection; busy: boolean } | undefined;
@@ -37,8 +39,10 @@ export class NewestEntryQuestions {
   }
 
   /**
-   * Resolves to the entry. A question without an answer ends with the next one.
-   * @param after the leader waits a moment for an entry behind this index. 0: it answers at once
+   * Resolves to the leader's latest entry. A new call cancels the previous one if that is still
+   * pending.
+   * @param after makes the leader wait briefly for an entry after this index. If 0, the leader
+   * responds immediately.
    * @throws DqliteError `notLeader`
    */
   async ask(after = 0): Promise<EntryName> {
@@ -61,7 +65,10 @@ export class NewestEntryQuestions {
     }
   }
 
-  /** Fails the question that waits for a leader which the cluster has replaced because it fell silent. */
+  /**
+   * Fails the pending request if it was sent to a leader that has since stopped responding and been
+   * replaced.
+   */
   leaveSilentLeader(): void {
     const link = this.#link;
     if (link?.leader === this.#deps.consensus.latest.silentLeader) link?.connection.close();

@@ -4,12 +4,13 @@ import { Failure, UsageError } from '../../base/errors.ts';
 import { wildcardHosts } from '../../operations/settings/setting-kinds.ts';
 
 /**
- * Checks that clients and other servers can connect to this server at `address`, as far as this machine can tell.
+ * Checks, as far as is possible locally, that clients and other servers can reach this server at
+ * `address`.
  * @param listen the value of --listen
- * @throws UsageError, Failure with a message that says what to write instead
+ * @throws UsageError, Failure with a message that suggests the correct setting
  */
 export async function checkOwnAddress(address: string, listen: string | undefined): Promise<void> {
-  // An abstract unix socket has neither host nor port.
+  // There is nothing to check for an abstract Unix socket, which has neither a host nor a port.
   if (address.startsWith('@')) return;
   const endpoint = parseAddress(address);
   if (endpoint === undefined || !('host' in endpoint)) return;

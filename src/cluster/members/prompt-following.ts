@@ -4,27 +4,38 @@ import type { Index } from '../../base/ids.ts';
 import type { Consensus } from '../../gateway/ports/consensus.ts';
 import { type NewestEntryDependencies, NewestEntryQuestions } from './newest-entry.ts';
 
-/** The dependencies of `PromptFollowing`. */
 export interface PromptFollowingDependencies extends NewestEntryDependencies {
   readonly consensus: Pick<Consensus, 'latest' | 'untilApplied'>;
   readonly machine: { readonly follows: boolean; readonly appliedIndex: Index };
 }
 
-/** The shortest time from one question to the next. */
+/**
+ * The minimum interval between a follower's polls of the leader for new entries, depending on the
+ * result of the last poll. `afterNews` applies when the leader reported a new entry.
+ */
 const intervalsMs = {
   afterNews: 2,
-  /** Leaders of earlier releases answer at once, also without a new entry. */
+  /**
+   * The interval after a poll for which the leader had no new entry. A leader on an earlier release
+   * responds immediately in that case instead of holding the poll open, so polling without a pause
+   * would be a busy loop.
+   */
   withoutNews: 20,
-  /** This server leads, knows no leader, or follows a C server. */
+  /**
+   * The interval when there is no leader to poll: this server is the leader itself, knows of no
+   * leader, or follows a C dqlite server.
+   */
   withoutAnswer: 100,
 };
 
-/** A leader holds a question back for a second at most. */
+/** The timeout for a poll. The leader holds a poll open for at most one second. */
 const answerWithinMs = 2000;
 
 /**
- * Lets a follower apply each commit at once. Otherwise the follower hears of a commit with the next entry or heartbeat, and may get its
- * entries in batches. One question for the next entry always waits at the leader, so a follower without subscribers costs nothing.
+ * Makes a follower apply each commit promptly, by long-polling the leader for the next entry.
+ * Otherwise, a follower only learns of a commit with the next entry or heartbeat, and may receive
+ * its entries in batches. The poll only runs on demand, so a follower without subscribers incurs no
+ * cost.
  */
 export class PromptFollowing {
   readonly #deps: PromptFollowingDependencies;
@@ -54,7 +65,7 @@ export class PromptFollowing {
     this.#isRunning = false;
   }
 
-  /** Resolves with the interval until the next question. */
+  /** Polls once, and resolves to the interval until the next poll. */
   #askInTime(): Promise<number> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(resolve, answerWithinMs, 0).unref();

@@ -11,8 +11,9 @@ import type { Disk } from '../../storage/disk/disk.ts';
 import { removeLog } from '../../storage/recovery/unused-log.ts';
 
 /**
- * Makes the next start set the log aside, because a leader has another history. This server keeps its id, its role and its vote: it has
- * acknowledged nothing of that history, and the cluster may need it for a majority.
+ * Marks this server's log to be set aside at the next startup, because it has diverged from the
+ * leader's. The server keeps its id, role and vote, since it has not acknowledged any of the
+ * leader's entries and the cluster may need it for a quorum.
  */
 export function markContradiction(
   directory: DataDirectory,
@@ -21,21 +22,23 @@ export function markContradiction(
   return mark(directory, contradictionText(contradiction), contradiction.term);
 }
 
-/** What has happened, for operators. */
+/** Describes the divergence for operators. */
 export function contradictionText({ leader, why }: Contradiction): string {
   return `the leader ${leader} has another history: ${why}`;
 }
 
 /**
- * Sets the data aside that was found to differ from that of the cluster. After `DataComparison` has found it, this server starts as one that has
- * lost its disk: it gets a new id, and everything from the others.
+ * Moves data that has diverged from the cluster's out of the way at startup. If the divergence was
+ * found by comparing database checksums with the other members (`DataComparison`), this server
+ * starts as if it had lost its disk: it takes a new id and fetches all data from the others.
  */
 export async function setWrongDataAside(directory: DataDirectory, disk: Disk): Promise<void> {
   await finishAside(directory.path);
   const wrong = await directory.wrong();
   if (wrong === undefined) return;
   const own = await directory.identity();
-  // If the directory has the identity of another server, its data is newer than the mark, and stays.
+  // `wrong` is the server id that was recorded when the data was found to have diverged. If the
+  // directory now belongs to a different id, its data was written after that and must be kept.
   if (own === undefined || String(own.id) === wrong) {
     if (await hasFilesToSetAside(directory.path)) {
       await mark(directory, 'the databases differed from those of most other servers', undefined);
@@ -47,7 +50,11 @@ export async function setWrongDataAside(directory: DataDirectory, disk: Disk): P
   await directory.markWrong(undefined);
 }
 
-/** See `RaftOptions.leastLastTerm`. */
+/**
+ * If this server has set aside logs that conflicted with a leader's, returns the highest term of
+ * those leaders. The server then votes only for candidates whose last entry is from that term or
+ * later (see `RaftOptions.leastLastTerm`). Returns undefined if nothing has been set aside.
+ */
 export async function leastLastTerm(directory: DataDirectory): Promise<Term | undefined> {
   const folders = await asideFolders(directory.path);
   if (folders.length === 0) return undefined;

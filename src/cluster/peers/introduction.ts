@@ -3,22 +3,30 @@ import type { ServerId } from '../../base/ids.ts';
 import { peerAbilities, type RequestOf } from '../../protocol/requests.ts';
 import type { Sender } from '../../raft/events.ts';
 
-/** How a server that has connected says who it is. */
+/** The identity that a peer presents when it connects. */
 export interface Introduction extends Sender {
   /**
-   * The hosts in its certificate. It may only be a member whose address has one of them. Undefined or empty: it may be any
-   * member, because nothing is known of its hosts, or because there is no access file.
+   * The hosts named in the peer's TLS certificate. The peer may act only as a member whose address
+   * matches one of them. If the hosts are unknown, or if this server has no access control file,
+   * this field is undefined or empty and the peer may act as any member.
    */
   readonly hosts?: readonly string[] | undefined;
-  /** The name of its cluster. C servers and older versions do not send it. */
+  /** The name of the peer's cluster. C dqlite servers and older dqlited releases do not send it. */
   readonly cluster?: string | undefined;
-  /** The id of the server that it wants to reach. Another server may have the address by now. C servers and older versions do not send it. */
+  /**
+   * The id of the server that the peer meant to reach, which lets this server detect that it has
+   * taken over another server's address. C dqlite servers and older dqlited releases do not send
+   * it.
+   */
   readonly meant?: bigint | undefined;
-  /** The server can say which pages of a snapshot it lacks. */
+  /** Whether the peer can report which pages of a snapshot it is missing. */
   readonly comparesPages?: boolean | undefined;
 }
 
-/** What a server says of itself in CONNECT. @param hosts see `Introduction` */
+/**
+ * Extracts a peer's identity from its CONNECT request.
+ * @param hosts the hosts named in the peer's TLS certificate (see `Introduction.hosts`)
+ */
 export function introductionIn(
   { address, id, meant }: RequestOf<'connect'>,
   hosts: Introduction['hosts'],
@@ -35,7 +43,7 @@ export function introductionIn(
   };
 }
 
-/** Whether the certificate of a newcomer allows it to be the member with this address. */
+/** Returns whether a connecting peer's certificate allows it to act as the member at `address`. */
 export function mayBeAt({ hosts = [] }: Introduction, address: string): boolean {
   const endpoint = parseAddress(address);
   if (hosts.length === 0 || endpoint === undefined || 'path' in endpoint) return true;
@@ -43,7 +51,7 @@ export function mayBeAt({ hosts = [] }: Introduction, address: string): boolean 
   return hosts.some((named) => {
     const host = named.toLowerCase();
     const isWildcard = host.startsWith('*.') && wanted.replace(/^[^.]+/, '*') === host;
-    // "localhost" and 127.0.0.1 are the same machine.
+    // "localhost" and 127.0.0.1 refer to the same machine.
     return host === wanted || isWildcard || (isLocal(address) && isLocal(bracketed(host)));
   });
 }

@@ -6,22 +6,26 @@ import { peerAbilities, requests } from '../../protocol/requests.ts';
 import { Writer } from '../../protocol/words.ts';
 import type { Sender } from '../../raft/events.ts';
 
-/** The first word of every connection. */
+/** The protocol version, which is sent as the first 8 bytes of every connection. */
 const PROTOCOL_VERSION = 1n;
 
 /**
- * After this time without traffic the kernel checks the connection once a second. It closes the connection after ten checks
- * without an answer.
+ * The idle time after which the kernel sends a TCP keepalive probe every second. It closes the
+ * connection after ten unanswered probes.
  */
 const KEEP_ALIVE_AFTER_MS = 3000;
 
 /**
- * Starts to connect to the server at `address`. The stream emits `connect`, or `secureConnect` with TLS, and `close` at its end. Throws when `address` is
- * not an address, or when this host cannot connect to addresses of its kind.
+ * Starts connecting to the server at `address`. The stream emits `connect` (or `secureConnect` with
+ * TLS), and eventually `close`. Throws if `address` is malformed, or of a kind that this host
+ * cannot connect to.
  */
 export type Dial = (address: string) => Duplex;
 
-/** Dials over TCP (host name, IPv4, IPv6) or to an abstract unix socket (`@name`), with sockets that `connect` makes. */
+/**
+ * Dials over TCP (host name, IPv4 or IPv6) or to an abstract Unix socket (`@name`), using `connect`
+ * to create the sockets.
+ */
 export function peerDial(connect: ClientDial): Dial {
   return (address) => {
     const endpoint = parseAddress(address);
@@ -35,9 +39,10 @@ export function peerDial(connect: ClientDial): Dial {
 }
 
 /**
- * The first bytes on a connection to another server: the version, and CONNECT with the id and address of this server.
- * @param to the server that should answer
- * @param cluster its name, if it has one
+ * Encodes the handshake for a peer connection: the protocol version, followed by a CONNECT with
+ * this server's id and address.
+ * @param to the server that is expected at the other end
+ * @param cluster the name of the cluster, if it has one
  */
 export function introduction(self: Sender, to: ServerId, cluster = ''): Buffer {
   const writer = new Writer();

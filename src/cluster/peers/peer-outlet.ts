@@ -6,19 +6,22 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { canWriteDirectly, SocketWriter } from '../../runtime/sockets/direct-writes.ts';
 import type { PeerLimits } from './peer-limits.ts';
 
-/** What an outlet tells its link, and asks it. */
+/** The callbacks through which a `PeerOutlet` reports to its `PeerLink`. */
 export interface OutletEvents {
   opened(): void;
   /** Called once when the connection fails. Not called after `destroy`. */
   failed(error: Error): void;
-  /** Since when the peer owes an answer. Undefined when it owes none. */
+  /**
+   * Returns when this server started waiting for a response from the peer, or undefined if no
+   * response is outstanding.
+   */
   silentSince(): number | undefined;
 }
 
 /**
- * One connection to a peer, for writing. There is one write at a time. The connection is closed when the kernel does not
- * take a write in time, or when the peer does not answer in time. The kernel itself would notice a lost peer after fifteen
- * minutes.
+ * A write-only connection to a peer, with one write in flight at a time. It is closed if the kernel
+ * does not accept a write in time, or if the peer does not respond in time. On its own, the kernel
+ * would take fifteen minutes to notice a dead peer.
  */
 export class PeerOutlet {
   readonly #stream: Duplex;
@@ -26,7 +29,7 @@ export class PeerOutlet {
   readonly #clock: Clock;
   readonly #events: OutletEvents;
   #watch: Timer | undefined;
-  /** Writes without Node's stream. Undefined where this is not possible. */
+  /** Writes directly to the socket, bypassing Node's stream. Undefined if that is not possible. */
   #writer: SocketWriter | undefined;
   #over = false;
   #finishing = false;
@@ -48,7 +51,7 @@ export class PeerOutlet {
     });
     stream.on('error', (error) => this.fail(error));
     stream.on('close', () => this.fail(new Error('closed by peer')));
-    // The peer sends nothing on this connection. Reading is needed to notice its end.
+    // The peer never sends on this connection, but we must read in order to notice when it closes.
     stream.resume();
   }
 
@@ -56,9 +59,10 @@ export class PeerOutlet {
     return this.#writingSince !== undefined;
   }
 
-  /** Writes the buffers, and then calls `done`. Do not call this while `writing`. */
+  /** Writes the buffers, then calls `done`. Must not be called while `writing` is true. */
   write(buffers: readonly Uint8Array[], done: () => void): void {
-    // The time limit applies to each part. So a long message on a slow network does not count as a lost peer.
+    // Split a large message into several writes, each with its own timeout, so that a slow network
+    // is not mistaken for a dead peer.
     const [part, rest] = splitAt(buffers, this.#limits.writeBytes);
     this.#writeOnce(part, (error) => {
       if (error !== undefined) return;
@@ -67,7 +71,9 @@ export class PeerOutlet {
     });
   }
 
-  /** Waits for other writes, then writes all bytes. Rejects when the connection ends before. */
+  /**
+   * Waits for earlier writes, then writes all of `bytes`. Rejects if the connection closes first.
+   */
   async writeWhole(bytes: Uint8Array): Promise<void> {
     const limit = this.#limits.writeBytes;
     for (let from = 0; from < bytes.length; from += limit) {
@@ -87,7 +93,7 @@ export class PeerOutlet {
     this.#events.failed(error);
   }
 
-  /** Closes the connection. `failed` is not called. */
+  /** Closes the connection without calling `failed`. */
   destroy(error = new Error('connection closed')): void {
     if (this.#over) return;
     this.#over = true;
@@ -105,7 +111,8 @@ export class PeerOutlet {
     this.#writingSince = this.#clock.now();
     this.#done = done;
     if (this.#writer === undefined) this.#writeToStream(buffers);
-    // When the stream has ended or failed, nothing was written. The events of the stream report it.
+    // Report the write as complete only if the stream is still writable. If it has ended or failed,
+    // nothing was written, and the stream's own events will report the failure.
     else if (this.#writer.writeAll(buffers) && this.#stream.writable) this.#finishNow();
   }
 
@@ -129,8 +136,8 @@ export class PeerOutlet {
   }
 
   /**
-   * Ends a write that the kernel took at once. `done` may start the next write, which may end at once too. This loop keeps
-   * such writes from calling each other recursively.
+   * Completes a write that the kernel accepted synchronously. `done` may start another write that
+   * also completes synchronously, so this loops instead of recursing.
    */
   #finishNow(): void {
     if (this.#finishing) {

@@ -6,11 +6,17 @@ interface Waiting {
   readonly kind: WirePeerMessage['kind'];
   readonly carriesEntries: boolean;
   readonly sizeBytes: number;
-  /** Undefined after a newer message has replaced this one. */
+  /**
+   * The encoded message, as a list of buffers. Undefined once a newer message has superseded this
+   * one.
+   */
   pieces: readonly Buffer[] | undefined;
 }
 
-/** Encoded messages that wait for one peer. The entries in them are not copied: the memory of an entry never changes. */
+/**
+ * The queue of encoded messages for one peer. Their entries are not copied, because an entry's
+ * buffer is immutable.
+ */
 export class PeerQueue {
   readonly #limits: Pick<PeerLimits, 'queuedBytes' | 'queuedMessages'>;
   #waiting: Waiting[] = [];
@@ -31,9 +37,10 @@ export class PeerQueue {
   }
 
   /**
-   * Adds a message. Returns false when the queue is full: the message is dropped.
-   * @param isBlocked the peer has not taken the last write. Only then a new heartbeat replaces the one before: Raft sends several at once
-   * when it needs the answer to each
+   * Enqueues a message. Returns false and drops the message if the queue is full.
+   * @param isBlocked whether the last write to the peer is still pending. If so, a new heartbeat
+   * replaces the queued one. If not, all heartbeats are kept, because Raft sometimes sends several
+   * at once and needs a response to each.
    */
   push(message: WirePeerMessage, isBlocked: boolean): boolean {
     const carriesEntries = message.kind === 'appendEntries' && message.entries.length > 0;
@@ -45,7 +52,8 @@ export class PeerQueue {
     const pieces = encodePeerMessage(message);
     let sizeBytes = 0;
     for (const { length } of pieces) sizeBytes += length;
-    // An empty queue takes any message. Otherwise a message longer than the limit could never leave.
+    // An empty queue accepts any message. Otherwise, one that exceeds the limit could never be
+    // sent.
     if (this.#bytes > 0 && this.#bytes + sizeBytes > this.#limits.queuedBytes) return false;
     const waiting = { kind: message.kind, carriesEntries, sizeBytes, pieces };
     this.#waiting.push(waiting);
@@ -54,20 +62,24 @@ export class PeerQueue {
     return true;
   }
 
-  /** Set this while no message can leave. Then the queue keeps only the newest message of each kind. */
+  /**
+   * Set this while nothing can be sent. The queue then keeps only the latest message of each kind.
+   */
   set holding(holding: boolean) {
     this.#holding = holding;
   }
 
   /**
-   * Call this when messages may have been lost. The peer would refuse the entries that follow them. So this keeps only the
-   * newest message of each kind, and no entries.
+   * Keeps only the latest message of each kind, and drops all messages that carry log entries. Call
+   * it when earlier messages may have been lost: the peer would then be missing some entries, and
+   * would reject any later ones.
    */
   keepNewest(): void {
     const newest = new Map<string, Waiting>();
     for (const waiting of this.#waiting) {
       if (waiting.pieces === undefined || waiting.carriesEntries) continue;
-      // A map keeps the place of a key, but the messages must keep their order.
+      // Delete first, because a Map keeps an existing key's position and the messages must stay in
+      // order.
       newest.delete(waiting.kind);
       newest.set(waiting.kind, waiting);
     }
@@ -79,7 +91,10 @@ export class PeerQueue {
     }
   }
 
-  /** Removes the oldest messages and returns their bytes: at most `limitBytes`, but at least one message if there is one. */
+  /**
+   * Dequeues the oldest messages and returns their bytes, up to `limitBytes`. The first message is
+   * returned even if it is larger.
+   */
   take(limitBytes: number): Buffer[] {
     const taken: Buffer[] = [];
     let bytes = 0;

@@ -1,4 +1,4 @@
-/** A queue for the bytes of a snapshot, between the connection and the disk. */
+/** Buffers an incoming snapshot between the connection and the disk. */
 export class SnapshotInflow implements AsyncIterable<Uint8Array> {
   readonly #taken: () => void;
   #chunks: Uint8Array[] = [];
@@ -7,7 +7,7 @@ export class SnapshotInflow implements AsyncIterable<Uint8Array> {
   #error: Error | undefined;
   #wake: () => void = () => {};
 
-  /** @param taken called each time the reader has emptied the queue */
+  /** @param taken called whenever the reader has drained the queue */
   constructor(taken: () => void) {
     this.#taken = taken;
   }
@@ -22,13 +22,13 @@ export class SnapshotInflow implements AsyncIterable<Uint8Array> {
     this.#wake();
   }
 
-  /** All bytes of the snapshot have arrived. */
+  /** Signals that the whole snapshot has arrived. */
   end(): void {
     this.#ended = true;
     this.#wake();
   }
 
-  /** The rest of the snapshot will not arrive. The loop of the reader throws `error`. */
+  /** Aborts the transfer. The reader's loop throws `error`. */
   fail(error: Error): void {
     this.#error = error;
     this.#wake();

@@ -11,31 +11,34 @@ import { type Introduction, introductionIn } from './introduction.ts';
 import { type Dial, peerDial } from './peer-dial.ts';
 import { type PeerQuestions, questionsWith } from './peer-questions.ts';
 
-/** How the servers of a cluster speak TLS with each other. Plain data, which may cross to another thread. */
+/**
+ * The TLS settings for connections between servers. This is plain data, so it can be sent to
+ * another thread.
+ */
 export interface PeerTlsOptions {
   readonly credentials: TlsCredentials;
-  /** The common names that other servers may have. Undefined: all. */
+  /** The common names that peers may present. If undefined, any name is allowed. */
   readonly names: readonly string[] | undefined;
-  /** Never connect in plain text. */
+  /** Whether plaintext connections to peers are forbidden. */
   readonly required: boolean;
 }
 
-/** What happens to a connection that `PeerTls.accept` has got. */
+/** The possible outcomes for a connection passed to `PeerTls.accept`. */
 export interface PeerTlsEvents {
-  /** The other end has sent CONNECT. `rest` are the bytes that have arrived behind it. */
+  /** The peer has sent CONNECT. `rest` holds the bytes received after it. */
   introduced(socket: Socket, sender: Introduction, rest: Buffer): void;
-  /** The connection was closed. */
+  /** The peer was rejected and its connection closed. */
   refused(address: string, reason: string): void;
 }
 
-/** The longest CONNECT that is accepted. */
+/** The maximum size of a CONNECT request. */
 const MAX_CONNECT_BYTES = 4096;
 
-/** TLS between the servers of a cluster, on the Raft thread. So a busy main thread does not delay Raft. */
+/** Handles TLS between servers on the Raft thread, so that a busy main thread cannot delay Raft. */
 export class PeerTls {
   readonly dial: Dial;
   readonly questions: PeerQuestions;
-  /** Connects as a client of other servers. */
+  /** Connects to other servers as a client, not as a peer. */
   readonly dialAsClient: TlsDialer['dial'];
   readonly #acceptor: TlsAcceptor;
   readonly #dialers: readonly TlsDialer[];
@@ -54,7 +57,9 @@ export class PeerTls {
     this.#events = events;
   }
 
-  /** Uses other options for new connections, and closes those that are not accepted any more. */
+  /**
+   * Applies new options to future connections, and closes existing ones that they no longer permit.
+   */
   use({ credentials, names }: PeerTlsOptions): void {
     this.#names = names;
     for (const dialer of this.#dialers) dialer.use(credentials);
@@ -63,8 +68,8 @@ export class PeerTls {
   }
 
   /**
-   * Speaks TLS with another server, which has connected to this one.
-   * @param clientHello the bytes that were read from the socket
+   * Performs the TLS handshake on an inbound peer connection.
+   * @param clientHello the bytes already read from the socket
    */
   accept(socket: Socket, clientHello: Buffer): void {
     const address = `${socket.remoteAddress}:${socket.remotePort}`;
@@ -73,7 +78,7 @@ export class PeerTls {
     this.#acceptor.accept(
       socket,
       (secure, { certificate, problem }) => {
-        // A connection without listeners for errors would end the process.
+        // An error on a socket without an error listener would crash the process.
         secure.on('error', () => {});
         if (certificate !== undefined && this.#mayConnect(certificate.name)) {
           this.#awaitConnect(secure, this.#names && certificate.hosts, refuse);

@@ -1,10 +1,15 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
-/** How many peers are remembered. When there are more, all are forgotten, and the log may get a few lines more. */
+/**
+ * The maximum number of peers whose last warning time is remembered. Beyond that number, all the
+ * times are forgotten, which may let a few extra warnings through.
+ */
 const REMEMBERED = 1024;
 
-/** Limits the warnings about each peer to one in each interval, so that a faulty peer cannot fill the log. */
+/**
+ * Rate-limits warnings to one per peer and interval, so that a faulty peer cannot flood the log.
+ */
 export class WarningLimit {
   readonly #clock: Clock;
   readonly #intervalMs: number;
@@ -15,7 +20,7 @@ export class WarningLimit {
     this.#intervalMs = intervalMs;
   }
 
-  /** Whether a warning about this peer may be written now. */
+  /** Returns whether a warning about this peer may be logged now. */
   allows(peer: bigint): boolean {
     const now = this.#clock.now();
     const last = this.#last.get(peer);

@@ -8,7 +8,7 @@ import { borrowData, type LentData, lendData } from '../../threads/lent-data.ts'
 import { Parcel, parcelOfBytes } from '../../threads/parcel.ts';
 import type { Address, Lendable } from '../../threads/remote.ts';
 
-/** A snapshot for the other thread, which releases it. */
+/** A snapshot lent to the other thread, which must release it. */
 export type LentSnapshot =
   | { readonly content: Address<RemoteContent>; readonly sizeBytes: number }
   | ({ readonly state: Address<RemoteState> } & StateFacts);
@@ -17,7 +17,7 @@ interface RemoteContent extends Lendable {
   chunks(): AsyncIterable<Parcel<Uint8Array>>;
 }
 
-/** The methods of a `PinnedState`. */
+/** The methods of a `PinnedState` that the other thread can call. */
 interface RemoteState extends Lendable {
   changesSince(earlier: EntryName | undefined): AsyncIterable<Parcel<PageSlice>>;
   placed(places: LentData<NewPlaces>): void;
@@ -25,7 +25,7 @@ interface RemoteState extends Lendable {
 
 type StateFacts = Omit<PinnedState, keyof RemoteState>;
 
-/** How many bytes of a snapshot may be on their way between the threads. */
+/** The maximum number of snapshot bytes in flight between the threads. */
 const creditBytes = 8 * 1024 * 1024;
 
 export function lendSnapshot(channel: Channel, data: SnapshotData): LentSnapshot {
@@ -39,7 +39,10 @@ export function lendSnapshot(channel: Channel, data: SnapshotData): LentSnapshot
   return { content, sizeBytes: data.sizeBytes };
 }
 
-/** Pages in shared memory are not copied: the other thread does that. */
+/**
+ * Gives the other thread access to a pinned, point-in-time view of the databases. Pages in shared
+ * memory are not copied here; the other thread copies them.
+ */
 function lendState(channel: Channel, pinned: PinnedState): LentSnapshot {
   const state = channel.lend<RemoteState>({
     async *changesSince(earlier) {
@@ -55,7 +58,7 @@ function lendState(channel: Channel, pinned: PinnedState): LentSnapshot {
   return { state, databaseCount, sizeBytes, wantsPlaces };
 }
 
-/** The snapshot of the other thread. Its chunks arrive as they were sent: none is divided or joined. */
+/** Wraps a snapshot lent by the other thread. Chunk boundaries are preserved. */
 export function borrowSnapshot(channel: Channel, lent: LentSnapshot): SnapshotData {
   if ('content' in lent) {
     const content = channel.remote(lent.content);

@@ -8,21 +8,29 @@ import { borrowSnapshot, type LentSnapshot, lendSnapshot } from './lent-snapshot
 import { type PackedEntries, unpackEntries } from './packed-entries.ts';
 import { type MachineService, type NodeService, services } from './services.ts';
 
-/** How long the report about applied entries may wait for other messages. */
+/**
+ * The main thread tells the Raft thread how many bytes of entries it has applied. That report may
+ * be delayed by up to this long, so that it can piggyback on another message.
+ */
 const reportWithinMs = 25;
 
-/** What Raft drives on the main thread. */
+/** The object on the main thread that Raft drives. */
 export type DrivenByRaft = CheckpointedMachine & Pick<MachineService, 'settle'>;
 
-/** Drives the state machine on the main thread, in the order in which Raft drives it on the Raft thread. */
+/**
+ * Forwards Raft's calls from the Raft thread to the state machine on the main thread, preserving
+ * their order.
+ */
 export class MachineEnd implements MachineService {
   readonly #channel: Channel;
   readonly #node: Remote<NodeService>;
   readonly #machine: DrivenByRaft;
   #restoring = 0;
-  /** Bytes of entries that the machine keeps until a snapshot is restored. */
+  /**
+   * The size of the entries that the state machine is holding until a snapshot restore completes.
+   */
   #heldBytes = 0;
-  /** Bytes of applied entries that the Raft thread has not heard of. */
+  /** The size of the applied entries not yet reported to the Raft thread. */
   #unreportedBytes = 0;
   readonly #takeUnreported = (): number => {
     const bytes = this.#unreportedBytes;
@@ -51,7 +59,7 @@ export class MachineEnd implements MachineService {
     this.#machine.settle(settlement);
   }
 
-  /** Pins the present state. The Raft thread reads its bytes later. */
+  /** Pins the current state. The Raft thread reads its contents later. */
   takeSnapshot(): LentSnapshot {
     return lendSnapshot(this.#channel, this.#machine.takeSnapshot());
   }
@@ -75,7 +83,11 @@ export class MachineEnd implements MachineService {
     }
   }
 
-  /** The Raft thread takes no more from other servers while too much is not reported. */
+  /**
+   * Reports applied bytes to the Raft thread, but only once the state machine has capacity for
+   * more. This provides backpressure, because the Raft thread stops reading from peers while too
+   * many bytes are unreported.
+   */
   #reportWithCapacity(bytes: number): void {
     const capacity = bytes === 0 ? undefined : this.#machine.untilCapacity?.();
     if (capacity === undefined) this.#report(bytes);

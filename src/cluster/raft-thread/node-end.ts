@@ -9,30 +9,37 @@ import { RemoteMachine } from './remote-machine.ts';
 import { type NodeService, services } from './services.ts';
 import type { SharedLease } from './shared-lease.ts';
 
-/** What the main thread uses of Raft. */
+/** The subset of the Raft node that the main thread uses. */
 export interface RemoteNode {
   readonly driver: Pick<Driver, 'request'>;
-  /** See RaftNode. */
+  /**
+   * These two methods track the size of the entries that have been sent to the state machine but
+   * not applied yet (see `RaftNode`).
+   */
   handedOut(bytes: number): void;
   applied(bytes: number): void;
 }
 
-/** The parts of Raft that are on the main thread. */
+/** The Raft dependencies that live on the main thread. */
 export type RemoteNodeDependencies = Pick<DriverDependencies, 'machine' | 'onSettle' | 'onLease'>;
 
-/** The dependencies of `NodeEnd`. */
 export interface NodeEndDependencies<Node> {
   readonly channel: Channel;
   readonly lease: SharedLease;
-  /** Absent: the machine reads each snapshot that it restores. */
+  /**
+   * Lets the state machine restore from the checkpoint file. If omitted, it has to read each
+   * snapshot in full.
+   */
   readonly checkpoints?: CheckpointStore;
-  /** Makes Raft with these parts. */
+  /** Creates the Raft node with these dependencies. */
   readonly createNode: (deps: RemoteNodeDependencies) => Node;
-  /** Called with the shared memory of each command, which the log keeps alive. */
+  /**
+   * Called with the shared memory that holds each command. The Raft log keeps that memory alive.
+   */
   readonly onShared?: (memory: SharedArrayBuffer) => void;
 }
 
-/** Connects Raft with the state machine on the main thread. */
+/** Connects Raft to the state machine on the main thread. */
 export class NodeEnd<Node extends RemoteNode> implements NodeService {
   readonly node: Node;
   readonly #machine: RemoteMachine;

@@ -2,20 +2,27 @@ import { assert } from '../../base/assert.ts';
 import { sharedChunkBytes } from '../../base/shared-arena.ts';
 import { encoded, type UnencodedPart } from '../../pages/unencoded-part.ts';
 
-/** A command on its way to the Raft thread. Its bytes, or the pages for them, lie in memory that both threads share. */
+/**
+ * A command in transit to the Raft thread. Its bytes, or the pages that it is encoded from, are in
+ * shared memory.
+ */
 export type PackedCommand =
   | UnencodedPart
-  /** Without `memory` the command lies in the memory of the one before. */
+  /**
+   * An encoded command's position in a shared buffer. If `memory` is omitted, the command is in the
+   * same buffer as the previous command.
+   */
   | readonly [start: number, sizeBytes: number, memory?: SharedArrayBuffer];
 
 /**
- * One end of the way of commands. Each time a message names shared memory, the other thread gets a new object for it, which takes time and
- * has to be collected. So both ends remember the memory of the last command.
+ * Packs or unpacks commands at one end of the channel. Every time a message references shared
+ * memory, the receiving thread gets a new wrapper object, which is slow and creates garbage. To
+ * avoid this, both ends remember the last command's buffer.
  */
 export class CommandPacking {
   #memory: SharedArrayBuffer | undefined;
 
-  /** A command that is not in shared memory is copied there. */
+  /** Packs a command, copying it into shared memory if necessary. */
   pack(command: Buffer | UnencodedPart): PackedCommand {
     if (!(command instanceof Uint8Array)) return command;
     const { buffer, byteOffset, length } = shared(command);
@@ -24,7 +31,10 @@ export class CommandPacking {
     return [byteOffset, length, buffer];
   }
 
-  /** Call it for all packed commands in their order. The result is a view of the shared memory, or is encoded now. */
+  /**
+   * Unpacks a command. Must be called for every packed command, in order. The result is either a
+   * view of the shared memory or a newly encoded buffer.
+   */
   unpack(command: PackedCommand): Buffer {
     if ('runs' in command) return encoded(command);
     const [start, sizeBytes, memory = this.#memory] = command;
@@ -33,7 +43,10 @@ export class CommandPacking {
     return Buffer.from(memory, start, sizeBytes);
   }
 
-  /** A large command has memory of its own. Keeping it here would keep it from being freed. */
+  /**
+   * Remembers the buffer for the next command. A large command's dedicated buffer is skipped,
+   * because holding on to it would keep it from being freed.
+   */
   #remember(memory: SharedArrayBuffer): void {
     if (memory.byteLength <= sharedChunkBytes) this.#memory = memory;
   }

@@ -5,14 +5,23 @@ import type { Applied } from '../../raft/events.ts';
 import type { RestInLog } from '../../raft/released-entry.ts';
 import { Parcel } from '../../threads/parcel.ts';
 
-/** Consecutive committed entries on their way to another thread. Own proposals have no data: the main thread has it. */
+/**
+ * Consecutive committed entries in transit to another thread. Entries that this server proposed are
+ * sent without their data, because the main thread already has it.
+ */
 export interface PackedEntries {
   readonly firstIndex: Index;
-  /** For each entry its term, its type, its ticket (0 for entries of others) and the size of its data. */
+  /**
+   * Four numbers per entry: its term, its type, its ticket and its payload size. The ticket
+   * identifies a proposal made on this server, and is 0 for other entries.
+   */
   readonly fields: readonly number[];
-  /** Undefined: no entry has data. */
+  /** The concatenated payloads, or undefined if no entry has one. */
   readonly data: ArrayBuffer | undefined;
-  /** See `Applied`. Undefined: all data is whole. */
+  /**
+   * An entry may carry only the beginning of its payload. For each such entry, this locates the
+   * remainder in the on-disk log (see `Applied.rest`). Undefined if all payloads are complete.
+   */
   readonly rests: readonly (RestInLog | undefined)[] | undefined;
 }
 
@@ -20,7 +29,10 @@ const fieldsOfEntry = 4;
 
 const noData = new ArrayBuffer(0);
 
-/** Packs entries with a copy of their data, whose memory moves to the other thread. The log keeps its own. */
+/**
+ * Packs entries together with a copy of their payloads, which is transferred to the other thread.
+ * The log keeps the originals.
+ */
 export function packEntries(entries: readonly Applied[]): Parcel<PackedEntries> {
   const firstIndex = entries[0]?.entry.index ?? (0 as Index);
   const fields: number[] = [];
@@ -39,7 +51,7 @@ export function packEntries(entries: readonly Applied[]): Parcel<PackedEntries> 
   return new Parcel({ firstIndex, fields, data, rests }, sizeBytes, data && [data]);
 }
 
-/** The data of the entries are views of the packed data. */
+/** Unpacks entries. Their payloads are views into the packed buffer. */
 export function unpackEntries(packed: PackedEntries): Applied[] {
   const { data: allData = noData, fields, firstIndex, rests } = packed;
   const entries: Applied[] = [];
@@ -57,7 +69,7 @@ export function unpackEntries(packed: PackedEntries): Applied[] {
 }
 
 function joined(buffers: readonly Buffer[], sizeBytes: number): ArrayBuffer {
-  // `new Uint8Array` would fill the memory with zeros first.
+  // Avoid `new Uint8Array`, which would zero-fill the memory first.
   const all = Buffer.allocUnsafeSlow(sizeBytes);
   let at = 0;
   for (const buffer of buffers) {

@@ -4,39 +4,44 @@ import { system } from '../../native/system.ts';
 import { readIntoSlabs } from '../../runtime/sockets/static-reads.ts';
 
 /**
- * Moves open sockets from one thread to another. The kernel copies the file descriptor: it is sent with SCM_RIGHTS over a
- * unix socket, as Node does between processes. Then each thread has a descriptor of its own, and can close it without harm
- * to the other. If both threads used the same descriptor number, the second `close` could hit a file that was opened after
- * the first.
+ * Moves open sockets from one thread to another. The file descriptor is sent with SCM_RIGHTS over a
+ * Unix socket, as Node does between processes, so the kernel duplicates it. Each thread then owns a
+ * separate descriptor and can close it safely. If both threads shared one descriptor number, the
+ * second `close` could hit an unrelated file opened after the first.
  *
- * This file uses `process.binding('pipe_wrap')` and `socket._handle`. They are not public interfaces, but Node 20 to 26 have
- * them. `DescriptorSender.works` tells whether sockets can be moved. Otherwise peer-relay.ts passes on their bytes.
+ * This file uses `process.binding('pipe_wrap')` and `socket._handle`, which are not public APIs but
+ * exist in Node 20 through 26. `DescriptorSender.works` reports whether sockets can be moved. If
+ * not, peer-relay.ts relays their bytes instead.
  */
 
 /**
- * The unix socket to which the receiving thread connects. It sends the token, so that no other process can get the sockets.
+ * The Unix socket that the receiving thread connects to. The receiver authenticates with the token,
+ * so that no other process can obtain the sockets.
  */
 export interface HandoverAddress {
   readonly name: string;
   readonly token: string;
 }
 
-/** How long the receiver may take to confirm the first descriptor. */
+/** The timeout for the receiver to confirm the probe descriptor. */
 const CONFIRM_TIMEOUT_MS = 5000;
 
-/** A message is a decimal number with this many digits, and one descriptor. */
+/** Each message consists of a decimal number with this many digits, plus one descriptor. */
 const NUMBER_LENGTH = 12;
 
-/** The number of the first descriptor. It only tests whether descriptors arrive. */
+/**
+ * The number that tags the first descriptor sent, a probe that only tests whether descriptor
+ * passing works.
+ */
 const PROBE = 0;
 
-/** The sending end, on the thread that accepts connections. */
+/** The sending side, on the thread that accepts connections. */
 export class DescriptorSender {
   readonly address: HandoverAddress;
   #listening: Pipe | undefined;
   #accepted = false;
   #pipe: Pipe | undefined;
-  /** Whether descriptors arrive. Undefined until it is known. */
+  /** Whether descriptor passing works. Undefined until the probe has completed. */
   #works: boolean | undefined;
   #whenKnown: (works: boolean) => void = () => {};
 
@@ -53,7 +58,10 @@ export class DescriptorSender {
     }
   }
 
-  /** Resolves to whether sockets can be moved. Call this when the receiver runs. */
+  /**
+   * Resolves to true if sockets can be moved between threads. Must not be called until the receiver
+   * is running.
+   */
   works(): Promise<boolean> {
     if (this.#works !== undefined) return Promise.resolve(this.#works);
     return new Promise((resolve) => {
@@ -65,7 +73,10 @@ export class DescriptorSender {
     });
   }
 
-  /** Call this when the receiver has got the first descriptor: see `DescriptorReceiver`. */
+  /**
+   * Records that the probe descriptor has reached the receiving thread, which shows that descriptor
+   * passing works. See `DescriptorReceiver`.
+   */
   confirmed(): void {
     this.#listening?.close();
     this.#listening = undefined;
@@ -73,9 +84,9 @@ export class DescriptorSender {
   }
 
   /**
-   * Moves `socket` to the receiver, which gets it with `number`. Returns the bytes that were read from the socket and not
-   * used yet. The connection stays open, but `socket` cannot be used any more. Undefined: the socket cannot be moved, and is
-   * unchanged.
+   * Moves `socket` to the receiver, tagged with `number`, and returns the bytes that were read from
+   * it but not consumed. The connection stays open, but `socket` is no longer usable. Returns
+   * undefined, leaving the socket intact, if it cannot be moved.
    */
   send(number: number, socket: Socket): Buffer | undefined {
     const handle = handleOf(socket);
@@ -88,7 +99,7 @@ export class DescriptorSender {
     return undefined;
   }
 
-  /** After this no socket can be moved. */
+  /** Closes the sender. No sockets can be moved afterwards. */
   close(): void {
     this.#confirm(false);
     this.#pipe?.close();
@@ -117,8 +128,10 @@ export class DescriptorSender {
   }
 
   /**
-   * Node cannot send descriptors through the handle of an accepted connection. A second handle on the same descriptor can
-   * send them. The first handle is never used and never closed, so that the descriptor is closed only once.
+   * Sets up the Unix socket connection from the receiving thread. Node cannot send file descriptors
+   * through the handle of an accepted connection, so this opens a second handle, in IPC mode, on
+   * the same connection. The first handle is never used or closed, so that the connection's
+   * descriptor is closed only once.
    */
   #accept(accepted: Pipe): void {
     this.#accepted = true;
@@ -147,28 +160,37 @@ export class DescriptorSender {
   }
 }
 
-/** The receiving end, on the thread that gets the connections. */
+/** The receiving side, on the thread that takes over the connections. */
 export class DescriptorReceiver {
   readonly #probed: () => void;
-  /** A socket and the message with its number take different ways: the first to arrive waits here for the other. */
+  /**
+   * A socket is passed over the Unix socket, whereas the request to take it over, which names the
+   * socket by number, arrives as a thread message. Whichever arrives first waits in one of these
+   * two maps for the other.
+   */
   readonly #sockets = new Map<number, Socket>();
   readonly #takers = new Map<number, (socket: Socket) => void>();
   #pipe: Pipe | undefined;
 
-  /** @param probed the first descriptor has arrived. The sender must be told: call `DescriptorSender.confirmed` there. */
+  /**
+   * @param probed called when the probe descriptor arrives. It must arrange for
+   * `DescriptorSender.confirmed` to be called on the sending thread.
+   */
   constructor(address: HandoverAddress, probed: () => void) {
     this.#probed = probed;
     try {
       this.#connect(address);
     } catch {
-      // The sender notices that the first descriptor is not confirmed.
+      // There is no need to report the failure. The sender times out waiting for the probe to be
+      // confirmed.
       this.close();
     }
   }
 
   /**
-   * Calls `use` when the socket with this number has arrived. The socket starts to read when it gets its first `data` listener. It does not have
-   * the bytes that `DescriptorSender.send` has returned.
+   * Calls `use` once the socket with this number has arrived. The socket starts reading when its
+   * first `data` listener is attached. It does not replay the bytes that `DescriptorSender.send`
+   * returned.
    */
   take(number: number, use: (socket: Socket) => void): void {
     this.#takers.set(number, use);
@@ -204,7 +226,10 @@ export class DescriptorReceiver {
     pipe.connect(request, name);
   }
 
-  /** Each read is exactly one message: the kernel does not join messages that carry descriptors. */
+  /**
+   * Each read returns exactly one message, because the kernel does not coalesce messages that carry
+   * descriptors.
+   */
   #received(pipe: Pipe, bytes: ArrayBuffer | undefined): void {
     const handle = pipe.pendingHandle ?? undefined;
     pipe.pendingHandle = undefined;
@@ -214,7 +239,7 @@ export class DescriptorReceiver {
     }
     const number = Number(Buffer.from(bytes).toString());
     if (number !== PROBE) {
-      // An error before the socket is taken is noticed by its new owner.
+      // Ignore errors until the socket is claimed. Its new owner will notice that it has failed.
       this.#sockets.set(
         number,
         readIntoSlabs(handle).on('error', () => {}),
@@ -227,12 +252,12 @@ export class DescriptorReceiver {
   }
 }
 
-/** Stops reading. Returns the bytes that were read and not used yet. */
+/** Stops reading, and returns the bytes that were read but not consumed. */
 function stopReading(socket: Socket, handle: Handle): Buffer {
   socket.pause();
   const chunks: Buffer[] = [];
   for (let chunk = socket.read(); chunk !== null; chunk = socket.read()) chunks.push(chunk);
-  // This comes last, because `read` starts to read again.
+  // Stop the handle last, because `socket.read` starts it reading again.
   handle.reading = false;
   handle.readStop();
   return Buffer.concat(chunks);

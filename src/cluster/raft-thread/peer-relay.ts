@@ -1,6 +1,6 @@
 /**
- * Reads connections of other servers on the main thread, and sends their bytes to the Raft thread. Used only where sockets
- * cannot move to the Raft thread: see peer-handover.ts.
+ * Reads peer connections on the main thread and relays their bytes to the Raft thread. This is the
+ * fallback for when sockets cannot be moved to the Raft thread (see peer-handover.ts).
  */
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
@@ -8,17 +8,17 @@ import type { Channel } from '../../threads/channel.ts';
 import { type Parcel, parcelOfBytes } from '../../threads/parcel.ts';
 import type { Address, Lendable } from '../../threads/remote.ts';
 
-/** A connection that stays on the main thread. Its release closes it. */
+/** A connection that stays on the main thread. Releasing it closes it. */
 export interface RelayedSocket extends Lendable {
   read(): AsyncIterable<Parcel<Uint8Array>>;
 }
 
-/** How many bytes of one connection may be on their way between the threads. */
+/** The maximum number of bytes per connection in flight between the threads. */
 const creditBytes = 1024 * 1024;
 
-/** Relays a connection until one end closes it. */
+/** Relays a connection until either side closes it. */
 export function lendSocket(channel: Channel, socket: Socket): Address<RelayedSocket> {
-  // The reader gets the error.
+  // Ignore errors here, because they are reported to the code that reads the socket.
   socket.on('error', () => {});
   return channel.lend<RelayedSocket>({
     async *read() {
@@ -28,7 +28,9 @@ export function lendSocket(channel: Channel, socket: Socket): Address<RelayedSoc
   });
 }
 
-/** The bytes of a relayed connection. Destroying the stream closes the connection. */
+/**
+ * Returns a stream of a relayed connection's bytes. Destroying the stream closes the connection.
+ */
 export function borrowSocket(channel: Channel, lease: Address<RelayedSocket>): Readable {
   const socket = channel.remote(lease);
   const stream = Readable.from(socket.stream('read', creditBytes), { objectMode: false });

@@ -1,18 +1,20 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
 import type { RaftThreadData } from './services.ts';
 
-/** The compiled file runs the compiled thread, the source runs the source. */
+/** The worker's entry point: TypeScript when running from source, and the bundle otherwise. */
 const ENTRY = new URL(
   import.meta.url.endsWith('.ts') ? './raft-worker.ts' : './raft-worker.cjs',
   import.meta.url,
 );
 
-/** The first data of the Raft thread: a port through which all others come. */
+/**
+ * The Raft thread's `workerData`: just a port, through which the actual startup data arrives later.
+ */
 export interface RaftProgramData {
   readonly data: MessagePort;
 }
 
-/** A thread that has begun to load the program of the Raft thread. */
+/** A worker that has started loading the Raft thread's code. */
 interface Loading {
   readonly worker: Worker;
   readonly data: MessagePort;
@@ -20,14 +22,17 @@ interface Loading {
 
 let early: Loading | undefined;
 
-/** Begins to load the program of the Raft thread, which takes as long as loading the rest of the server. The next `runRaftProgram` uses it. */
+/**
+ * Starts loading the Raft thread's code early, because that takes as long as loading the rest of
+ * the server. The next `runRaftProgram` call uses this worker.
+ */
 export function loadRaftProgram(): void {
   early = load();
-  // If the server does not start, nobody waits for the thread.
+  // Do not keep the process alive if the server never starts.
   early.worker.unref();
 }
 
-/** Runs the Raft thread. */
+/** Starts the Raft thread, using the preloaded worker if there is one. */
 export function runRaftProgram(data: RaftThreadData, transfer: readonly Transferable[]): Worker {
   const loading = early ?? load();
   early = undefined;
@@ -40,7 +45,8 @@ function load(): Loading {
   const { port1, port2 } = new MessageChannel();
   port1.unref();
   const workerData: RaftProgramData = { data: port2 };
-  // The addon opens the log's files and node:fs closes them. Node would warn of each file that it did not open itself.
+  // Disable descriptor tracking. The native addon opens the log files and node:fs closes them, so
+  // Node would warn about closing descriptors that it did not open.
   const worker = new Worker(ENTRY, {
     name: 'raft',
     workerData,

@@ -11,28 +11,34 @@ import { borrowSnapshot, lendSnapshot } from './lent-snapshot.ts';
 import { type PackedEntries, packEntries } from './packed-entries.ts';
 import { type MachineService, services } from './services.ts';
 
-/** After a start there may be a long log to apply. The main thread applies the first part while this thread copies the next one. */
+/**
+ * The maximum size of one batch. When a long log is replayed at startup, this lets the main thread
+ * apply one batch while this thread copies the next.
+ */
 const mostBytesTogether = 8 * 1024 * 1024;
 
 /**
- * Entries that no client waits for travel together, until they have waited for this time or have this size. To wake the main thread takes
- * much longer than to apply a small entry.
+ * Entries that no client is waiting for are batched up to this age or size, because waking the main
+ * thread costs much more than applying a small entry.
  */
 const mostWaitingMs = 100;
 const mostWaitingBytes = 1024 * 1024;
 
-/** The state machine on the main thread, as the Raft thread sees it. The calls become messages, in their order. */
+/**
+ * The Raft thread's proxy for the state machine on the main thread. Calls are forwarded as
+ * messages, in order.
+ */
 export class RemoteMachine implements StateMachine {
   readonly #channel: Channel;
   readonly #main: Remote<MachineService>;
   readonly #handedOut: (bytes: number) => void;
   readonly #checkpoints: CheckpointStore | undefined;
-  /** Committed entries that are not on their way to the main thread yet. */
+  /** Committed entries that have not been sent to the main thread yet. */
   #waiting: Applied[] = [];
   #waitingBytes = 0;
   #awaitedIndex = 0;
 
-  /** @param handedOut called with the size of entries that were sent to the main thread */
+  /** @param handedOut called with the size of the entries sent to the main thread */
   constructor(channel: Channel, handedOut: (bytes: number) => void, checkpoints?: CheckpointStore) {
     this.#checkpoints = checkpoints;
     this.#channel = channel;
@@ -54,7 +60,10 @@ export class RemoteMachine implements StateMachine {
     else this.#main.tellLater('apply', this.#takeWaiting, mostWaitingMs);
   }
 
-  /** A client waits until the machine has this entry, so the entries up to it do not wait for others. */
+  /**
+   * Records that a client is waiting for this entry to be applied, so that entries up to it are
+   * sent without batching.
+   */
   awaits(index: Index): void {
     this.#awaitedIndex = Math.max(this.#awaitedIndex, index);
   }
@@ -82,7 +91,7 @@ export class RemoteMachine implements StateMachine {
   }
 
   restore({ meta, data }: Snapshot): Promise<void> {
-    // The caller releases the data when this resolves.
+    // Make `release` a no-op, because the caller releases the data once this promise resolves.
     const lent = { sizeBytes: data.sizeBytes, chunks: () => data.chunks(), release: () => {} };
     const held = this.#checkpoints?.holdCheckpoint(data);
     const checkpoint = held && lendData(this.#channel, held);

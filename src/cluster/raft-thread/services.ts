@@ -21,40 +21,52 @@ import type { PackedEntries } from './packed-entries.ts';
 import type { HandoverAddress } from './peer-handover.ts';
 import type { RelayedSocket } from './peer-relay.ts';
 
-/** What the Raft thread is started with. */
+/** The Raft thread's startup data. */
 export interface RaftThreadData {
   readonly node: RaftNodeOptions;
   readonly storage: RaftStorageOptions;
-  /** Log lines below this level do not leave the Raft thread. */
+  /** Log messages below this level are dropped on the Raft thread. */
   readonly logLevel: string;
-  /** See `collectEarly`. If undefined, V8 decides when to collect garbage. */
+  /**
+   * The growth in buffer memory that triggers an early garbage collection on the Raft thread (see
+   * `collectEarly`). If undefined, V8 decides when to collect garbage.
+   */
   readonly garbageBytes?: number | undefined;
   readonly trace: TraceOptions;
-  /** Undefined: the servers speak with each other in plain text. */
+  /** Undefined if the servers communicate in plaintext. */
   readonly tls: PeerTlsOptions | undefined;
   readonly handover: HandoverAddress;
-  /** The memory of a SharedLease. All threads have the same clock. */
+  /** The memory backing a `SharedLease`. All threads use the same clock. */
   readonly lease: SharedArrayBuffer;
-  /** Another thread reads the committed log here. Undefined: none does. */
+  /** The port through which another thread reads the committed log, if any. */
   readonly log?: MessagePort | undefined;
-  /** How long the main thread of a leader may hang before the Raft thread ends the process. Undefined: for ever. */
+  /**
+   * How long a leader's main thread may hang before the Raft thread kills the process. If
+   * undefined, there is no limit.
+   */
   readonly mainThreadLimitMs: number | undefined;
 }
 
-/** Raft, for the state machine and the sessions on the main thread. */
+/** The interface through which the state machine and the sessions on the main thread call Raft. */
 export interface NodeService {
-  /** Proposals of one leadership. Their tickets count up from `firstTicket`. */
+  /** Submits proposals for one term. Their tickets are consecutive, starting at `firstTicket`. */
   propose(term: Term, firstTicket: Ticket, commands: readonly PackedCommand[]): void;
   ask(ticket: Ticket, question: RaftQuestion): void;
-  /** The machine has applied `bytes` of what `MachineService.apply` brought. */
+  /**
+   * Reports that the state machine has applied `bytes` of the data delivered by
+   * `MachineService.apply`.
+   */
   applied(bytes: number): void;
 }
 
-/** The state machine on the main thread, for Raft. See `CheckpointedMachine`. */
+/**
+ * The interface through which Raft drives the state machine on the main thread. See
+ * `CheckpointedMachine`.
+ */
 export interface MachineService {
   apply(entries: PackedEntries): void;
   transition(transition: Transition): void;
-  /** The outcome of a request: see `RaftRequests`. */
+  /** Reports the outcome of a request. See `RaftRequests`. */
   settle(settlement: Settlement): void;
   takeSnapshot(): LentSnapshot;
   restore(
@@ -64,16 +76,26 @@ export interface MachineService {
   ): Promise<void>;
 }
 
-/** The Raft thread itself. `RaftThread` describes the methods that are not described here. */
+/**
+ * The Raft thread's control interface. See `RaftThread` for the methods that are not documented
+ * here.
+ */
 export interface RaftThreadService {
   start(): Promise<void>;
-  /** The socket with this number comes through `DescriptorSender`. Without `sender` the other server speaks TLS, and has not said who it is. */
+  /**
+   * Takes over the socket with this number, which arrives through `DescriptorSender`. If `sender`
+   * is undefined, the peer uses TLS and has not identified itself yet.
+   */
   adopt(number: number, leftover: Uint8Array, sender: Introduction | undefined): void;
   adoptRelayed(socket: Address<RelayedSocket>, leftover: Uint8Array, sender: Introduction): void;
   useCluster(name: string): void;
   useTls(tls: PeerTlsOptions): void;
   status(): RaftThreadStatus;
-  /** @param answer the memory of a `PageAnswer`: the main thread is blocked, and cannot receive a result */
+  /**
+   * Fetches from another server a page that is unreadable on the local disk.
+   * @param answer the shared memory of a `PageAnswer`, which receives the page. The main thread is
+   * blocked, so it cannot receive a return value.
+   */
   rescue(checksum: number, answer: SharedArrayBuffer): Promise<void>;
   repair(damage: Damage, page: Uint8Array | undefined): Promise<Repaired>;
   setLogLevel(level: string): void;
@@ -82,21 +104,27 @@ export interface RaftThreadService {
   stop(): Promise<void>;
 }
 
-/** The main thread itself. */
+/** The main thread's control interface. */
 export interface MainThreadService {
-  /** Does nothing: the answer shows that the main thread does not hang. */
+  /** A no-op whose response shows that the main thread is not hung. */
   areYouThere(): void;
-  /** See `DescriptorSender.confirmed`. */
+  /**
+   * Reports that the test descriptor has reached the Raft thread, which shows that sockets can be
+   * moved between the threads (see `DescriptorSender.confirmed`).
+   */
   probed(): void;
   fatal(error: PackedError): void;
 }
 
-/** What the Raft thread says of Raft, and of itself. */
+/** The status of Raft and of the Raft thread itself. */
 export interface RaftThreadStatus extends RaftNodeStatus {
   readonly longestTurn: LongTurn;
 }
 
-/** The addresses of the services. The Raft thread serves the first two. */
+/**
+ * The addresses of the services that the threads offer each other. The first two run on the Raft
+ * thread.
+ */
 export const services = {
   node: service<NodeService>('node'),
   raftThread: service<RaftThreadService>('raftThread'),

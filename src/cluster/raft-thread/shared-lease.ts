@@ -1,29 +1,30 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant, Term } from '../../base/ids.ts';
 
-/** How many bytes of shared memory a lease takes. */
+/** The size of a lease in shared memory. */
 const LEASE_BYTES = 24;
 
 /**
- * The lease of a leader, in memory that both threads share. The Raft thread sets it. The main thread checks it before each
- * read, without a message to the Raft thread. Both threads have the same clock.
+ * The leader's lease, stored in shared memory. The Raft thread sets it, and the main thread checks
+ * it before every read without exchanging a message. Both threads use the same clock.
  *
- * A lease belongs to one leadership, and has its term. The main thread may be late: this server may have lost the leadership
- * that the main thread knows, and may lead again in a later term. The later lease says nothing about the older state on the
- * main thread.
+ * A lease is tagged with its term, because the main thread may lag behind the Raft thread. This
+ * server may have lost leadership and regained it in a later term without the main thread knowing
+ * yet. The new lease must not be taken as proof that the main thread's state is current.
  */
 export class SharedLease {
   readonly memory: SharedArrayBuffer;
   readonly #until: Float64Array;
   readonly #term: Float64Array;
   /**
-   * An atomic operation on this field keeps the order of the other two. `set` writes the term before the instant, and `held`
-   * reads them in the opposite order. So `held` never combines a new instant with an old term.
+   * A memory fence: atomic operations on this field order the accesses to `#until` and `#term`.
+   * `set` writes the term before the expiry time, and `held` reads them in the opposite order, so
+   * `held` never pairs a new expiry time with an old term.
    */
   readonly #fence: Int32Array;
   readonly #clock: Clock;
 
-  /** @param memory the memory of the lease on the other thread. Without it the lease is new. */
+  /** @param memory the memory of the other thread's lease. If omitted, a new lease is created. */
   constructor(clock: Clock, memory?: SharedArrayBuffer) {
     this.#clock = clock;
     this.memory = memory ?? new SharedArrayBuffer(LEASE_BYTES);
@@ -33,7 +34,7 @@ export class SharedLease {
     if (memory === undefined) this.#until[0] = Number.NEGATIVE_INFINITY;
   }
 
-  /** Grants the lease to the leadership of `term` until an instant. An instant in the past ends the lease. */
+  /** Grants the lease for `term` until the given time. A time in the past revokes it. */
   set(until: Instant, term: Term): void {
     this.#term[0] = term;
     Atomics.add(this.#fence, 0, 1);
@@ -41,7 +42,7 @@ export class SharedLease {
     Atomics.add(this.#fence, 0, 1);
   }
 
-  /** Whether the leadership of `term` holds the lease now. */
+  /** Returns whether the lease for `term` is currently valid. */
   held(term: Term): boolean {
     Atomics.load(this.#fence, 0);
     const until = this.#until[0] ?? 0;

@@ -1,13 +1,13 @@
-/** How long V8 may not know of new memory. */
+/** The maximum delay before new memory is reported to V8. */
 const reportAfterMs = 50;
 
 /**
- * Tells V8 how much shared memory the objects of this thread keep alive. V8 does not count this memory by itself. The
- * entries of the log are small objects that keep much shared memory alive. So V8 would collect too late, and tens of
- * megabytes of garbage a second would pile up.
+ * Reports to V8 how much shared memory this thread's objects keep alive, which V8 does not track on
+ * its own. Log entries are small objects that retain a lot of shared memory, so V8 would otherwise
+ * collect too late, and garbage would pile up at tens of megabytes per second.
  *
- * While V8 collects garbage, it works for up to 10 ms each time it hears of more memory, and everybody waits. So it hears of many pieces
- * together.
+ * Reports are batched, because a report made during garbage collection can block the thread for up
+ * to 10 ms.
  */
 export class SharedMemoryAccount {
   readonly #adjust: (bytes: number) => void;
@@ -16,13 +16,16 @@ export class SharedMemoryAccount {
   #unreported = 0;
   #isDue = false;
 
-  /** @param adjust tells V8 how many bytes there are more. Negative: less. */
+  /** @param adjust reports the change in bytes to V8, which is negative if memory was freed */
   constructor(adjust: (bytes: number) => void) {
     this.#adjust = adjust;
     this.#collected = new FinalizationRegistry((bytes) => this.#count(-bytes));
   }
 
-  /** Counts `memory` until it is collected. Further calls with the same object do nothing. */
+  /**
+   * Accounts for `memory` until it is garbage-collected. Repeated calls with the same object have
+   * no effect.
+   */
   add(memory: SharedArrayBuffer): void {
     if (this.#known.has(memory)) return;
     this.#known.add(memory);

@@ -5,14 +5,14 @@ type Fields = Record<string, unknown>;
 
 type MainLogger = Remote<Omit<Logger, 'child'>>;
 
-/** From the most to the fewest lines. No line has the level `trace`. */
+/** Ordered from most to least verbose. Nothing is logged at the `trace` level. */
 const levels: readonly string[] = ['trace', 'debug', 'info', 'warn', 'error'];
 
-/** Sends the log lines of the Raft thread to the main thread, which writes them. */
+/** Forwards the Raft thread's log messages to the main thread, which writes them. */
 export class ThreadLogger implements Logger {
   readonly #main: MainLogger;
   readonly #fields: Fields;
-  /** Lines below this level are dropped here. The loggers that `child` has made share it. */
+  /** Messages below this level are dropped locally. Shared with the loggers created by `child`. */
   readonly #lowest: { index: number };
 
   constructor(main: MainLogger, fields: Fields = {}, lowest = { index: 0 }) {

@@ -9,17 +9,23 @@ import { CommandPacking, type PackedCommand } from './packed-commands.ts';
 import { type NodeService, services } from './services.ts';
 import type { SharedLease } from './shared-lease.ts';
 
-/** Sends the requests of the main thread to the Raft thread. */
+/** Sends the main thread's requests to the Raft thread. */
 export class ThreadRequests implements RaftRequests {
   readonly batches: Batches = { send: () => this.#send(), reads: () => this.#reads };
   readonly #node: Remote<NodeService>;
   readonly #lease: SharedLease;
   readonly #packing = new CommandPacking();
   #lastTicket: Ticket = 0;
-  /** The batch that is being made. Its proposals have the last tickets. */
+  /**
+   * The proposed commands that have not been sent to the Raft thread yet. Their tickets (proposal
+   * ids) are consecutive and end at `#lastTicket`.
+   */
   #commands: PackedCommand[] = [];
   #term = 0 as Term;
-  /** Each read asks for the lease. */
+  /**
+   * The number of client reads so far. Every read checks the leader lease, so this counts the calls
+   * to `leaseHeld`.
+   */
   #reads = 0;
 
   constructor(channel: Channel, lease: SharedLease) {

@@ -6,10 +6,9 @@ import type { Server } from '../../protocol/log.ts';
 import { crc } from '../../storage/disk/crc.ts';
 import type { StoredPage } from '../../storage/scrub/damage.ts';
 
-/** How long another server may take to send a page. */
+/** The timeout for fetching a page from another server. */
 const answerMs = 1000;
 
-/** Who is asked for lost pages, and how. */
 export interface LostPagesDependencies {
   readonly self: ServerId;
   readonly members: () => readonly Server[];
@@ -18,8 +17,9 @@ export interface LostPagesDependencies {
 }
 
 /**
- * Asks all other members at once for a page that the disk of this server has lost. The checksum tells whether they have the right one,
- * whatever they have applied of the log. Resolves within a second. Undefined: nobody has it.
+ * Recovers a page that is unreadable on the local disk by requesting it from all other members in
+ * parallel. The page's checksum identifies the right version, regardless of how much of the log
+ * each member has applied. Resolves within a second, to undefined if no member has the page.
  */
 export async function findPage(
   { dial, members, self }: LostPagesDependencies,

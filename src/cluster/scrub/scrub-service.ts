@@ -2,9 +2,12 @@ import type { Damage } from '../../storage/scrub/damage.ts';
 import type { Parcel } from '../../threads/parcel.ts';
 import { service } from '../../threads/remote.ts';
 
-/** The thread that reads the data directory. */
+/** The interface of the thread that scans the data directory. */
 export const scrubService = service<{
-  /** Reads all files. Each damaged place takes 1 of the stream's credit. */
+  /**
+   * Scans all files and streams the corrupt locations. The stream's flow control limit is counted
+   * in locations rather than bytes.
+   */
   damages(directory: string): AsyncIterable<Parcel<Damage>>;
   readBytes(): number;
 }>('scrub');

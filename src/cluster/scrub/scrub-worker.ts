@@ -9,11 +9,14 @@ import { Channel } from '../../threads/channel.ts';
 import { Parcel } from '../../threads/parcel.ts';
 import { scrubService } from './scrub-service.ts';
 
-/** Linux gives each thread a priority of its own: requests and Raft come first. */
+/**
+ * The nice value of this thread, which gives requests and Raft precedence over the scrub. Linux
+ * applies it per thread.
+ */
 const priority = 10;
-/** The part of the disk's time that this thread uses at most. */
+/** The maximum fraction of the disk's time that this thread uses. */
 const shareOfDisk = 1 / 20;
-/** The scrub never reads faster than this: checking takes processor time, too. */
+/** The maximum read rate, since verification also costs CPU time. */
 const mostBytesPerMs = 32 * 1024;
 
 assert(parentPort !== null, 'this file runs as a thread');

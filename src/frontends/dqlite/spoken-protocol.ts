@@ -1,12 +1,12 @@
-/** What a client speaks on a connection. */
+/** The protocol that a client uses on a connection. */
 export type SpokenProtocol = 'dqlite' | 'tls' | 'http';
 
-/** The first byte of a TLS connection: the type of a handshake record. */
+/** The content type of a TLS handshake record, which is the first byte of every TLS connection. */
 const tlsHandshake = 0x16;
 
 /**
- * Tells from the first bytes of a connection what the client speaks. HTTP begins with the name of a method, in capital
- * letters. Bytes that fit nothing count as dqlite's protocol, which refuses them.
+ * Detects the protocol from the first bytes of a connection. HTTP starts with an uppercase method
+ * name. Anything unrecognized is passed to the dqlite protocol handler, which rejects it.
  */
 export function spokenProtocol(first: Buffer): SpokenProtocol {
   const [byte = 0] = first;

@@ -14,10 +14,10 @@ import { HttpError } from './http-error.ts';
 import { isEncrypted } from './origin.ts';
 import type { Route } from './route.ts';
 
-/** How many hosts a server may have in its certificate. */
+/** The maximum number of hosts in a server certificate. */
 const MAX_HOSTS = 20;
 
-/** Gives new servers their certificates for the tokens that `dqlited cluster invite` has made. */
+/** Issues certificates to new servers in exchange for the tokens from `dqlited cluster invite`. */
 export function admissionRoute(invitations: Invitations, audit: Audit): Route {
   return {
     method: 'POST',

@@ -4,16 +4,15 @@ import { HttpLogin } from './login.ts';
 import { TrustedProxies } from './proxies.ts';
 import { routeTable, type ServerView } from './route-table.ts';
 
-/** The options of `createHttpServer`. */
 export interface HttpOptions {
   readonly server: ServerView;
   /** The address of this server. */
   readonly address: string;
-  /** The server has a certificate, and --tls is not `optional`. */
+  /** Whether the server has a certificate and --tls is not `optional`. */
   readonly requiresTls: boolean;
 }
 
-/** Makes the HTTP server of a daemon. */
+/** Creates a daemon's HTTP server. */
 export function createHttpServer({ server, address, requiresTls }: HttpOptions): HttpServer {
   const { config, logger } = server;
   const endpoint = parseAddress(address);

@@ -1,22 +1,32 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { Identity } from '../../gateway/ports/access.ts';
 
-/** A client that is known by its connection, which a forwarded request leaves behind. */
+/**
+ * A client that was authenticated by its connection rather than by a password or token. Its
+ * identity must be passed along explicitly when its request is forwarded.
+ */
 export type ForwardedClient = Pick<Identity, 'name' | 'proof'>;
 
-/** Its value is `PROOF:NAME`, percent-encoded. Only servers are believed. */
+/**
+ * The header that identifies the original client. Its value is `PROOF:NAME`, percent-encoded, where
+ * PROOF is the authentication method. It is trusted only if it comes from a server.
+ */
 const header = 'dqlited-client';
 
-/** Passwords and tokens travel with the request, and the next server checks them itself. */
+/**
+ * The authentication methods for which the forwarding server vouches for the client in the
+ * `dqlited-client` header. Passwords and tokens are not listed, because they are forwarded with the
+ * request and verified again by the receiving server.
+ */
 const proofs = ['certificate', 'unix socket', 'same process', 'nothing'] as const;
 
-/** The headers with which a server names the client whose request it forwards. */
+/** Returns the headers that identify the original client of a forwarded request. */
 export function headersFor({ name, proof }: Identity): OutgoingHttpHeaders {
   if (!proofs.some((one) => one === proof)) return {};
   return { [header]: encodeURIComponent(`${proof}:${name}`) };
 }
 
-/** The client that these headers name, if any. */
+/** Returns the original client named in these headers, if any. */
 export function clientIn(headers: IncomingHttpHeaders): ForwardedClient | undefined {
   const value = headers[header];
   if (typeof value !== 'string') return undefined;

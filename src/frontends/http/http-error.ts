@@ -1,10 +1,10 @@
-/** A request that cannot be carried out. The client gets the status, and an object with `code` and `message`. */
+/** A failed request. The client receives the status and a JSON object with `code` and `message`. */
 export class HttpError extends Error {
   override readonly name = 'HttpError';
   readonly status: number;
-  /** For programs: `BODY_TOO_LARGE`. */
+  /** A machine-readable code, such as `BODY_TOO_LARGE`. */
   readonly code: string;
-  /** More fields of the answer. */
+  /** Additional fields for the response body. */
   readonly details: { readonly [field: string]: unknown };
 
   constructor(
@@ -20,12 +20,15 @@ export class HttpError extends Error {
   }
 }
 
-/** The request does not have the form that its route needs. */
+/** Returns the error for a request that doesn't have the form its route expects. */
 export function malformed(message: string): HttpError {
   return new HttpError(400, 'MALFORMED', message);
 }
 
-/** Repeats the message as `error`, the only field that clients of libSQL's first HTTP API read. */
+/**
+ * Returns the error with its message duplicated in an `error` field of the response body. That is
+ * the only field that clients of libSQL's original HTTP API read.
+ */
 export function withErrorField({ code, details, message, status }: HttpError): HttpError {
   return new HttpError(status, code, message, { ...details, error: message });
 }

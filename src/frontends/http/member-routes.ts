@@ -12,10 +12,15 @@ import { HttpError } from './http-error.ts';
 import type { Route } from './route.ts';
 
 const roles: readonly Role[] = ['voter', 'standby', 'spare'];
-/** The answers are short. */
+/**
+ * The size limit for the leader's response to a membership change. Such responses are always small.
+ */
 const MAX_ANSWER_BYTES = 64 * 1024;
 
-/** Changes of the members. They take the same way as those of `dqlited cluster`, with the same checks. */
+/**
+ * Returns the routes for membership changes. They use the same requests and checks as
+ * `dqlited cluster`.
+ */
 export function memberRoutes(links: Links): readonly Route[] {
   const change = (
     method: Route['method'],
@@ -60,7 +65,7 @@ async function fieldsOf(exchange: Exchange): Promise<Record<string, unknown>> {
   return Object(await exchange.shortJson());
 }
 
-/** @param id a text, or a number of JSON with all its digits */
+/** @param id a string, or a JSON number with all its digits preserved */
 function idOf(id: unknown): bigint {
   const text = shown(id);
   if (/^\d{1,20}$/.test(text) && BigInt(text) < 1n << 64n) return BigInt(text);
@@ -71,7 +76,10 @@ function badInput(message: string): HttpError {
   return new HttpError(400, 'BAD_INPUT', message);
 }
 
-/** Sends one request to the leader, and waits until the change is committed. @throws HttpError */
+/**
+ * Sends one request to the leader, and waits until the change is committed.
+ * @throws HttpError
+ */
 async function askLeader(links: Links, { identity }: Exchange, request: Request): Promise<void> {
   const openLink = await links.toLeader(identity);
   const framer = new Framer(MAX_ANSWER_BYTES);

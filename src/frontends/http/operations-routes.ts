@@ -7,14 +7,16 @@ import type { Exchange } from './exchange.ts';
 import { HttpError } from './http-error.ts';
 import type { Route } from './route.ts';
 
-/** Health and metrics: programs that watch servers read them from other machines, without a login. */
+/**
+ * Returns the health and metrics routes, which monitoring systems read remotely without a login.
+ */
 function publicRoutes(operations: Operations): readonly Route[] {
   return [
     {
       method: 'GET',
       path: '/livez',
       needs: 'nothing',
-      // This needs the event loop and the Raft thread.
+      // Succeeds only if both the event loop and the Raft thread are responsive.
       handle: async (exchange) => {
         await operations.health();
         exchange.send('ok\n', 'text/plain; charset=utf-8');
@@ -35,13 +37,16 @@ function publicRoutes(operations: Operations): readonly Route[] {
   ];
 }
 
-/** A database is visible to those who may read it, with all statements that run on it, and to administrators. */
+/**
+ * Returns true if the client may see a database and the statements running on it. Administrators
+ * may, and so may anyone who can read the database.
+ */
 function sees({ rights }: Identity, database: string | undefined): boolean {
   if (rights === undefined || rights.changesCluster) return true;
   return database !== undefined && rights.rightTo(nameOfText(database)) !== undefined;
 }
 
-/** The views of the console. */
+/** Returns the read-only routes that back the console's views. */
 function readingRoutes(operations: Operations): readonly Route[] {
   const read = (
     path: string,
@@ -88,7 +93,7 @@ function readingRoutes(operations: Operations): readonly Route[] {
   ];
 }
 
-/** The questions and orders of operators over HTTP. */
+/** Returns the HTTP routes with which operators inspect and control a server. */
 export function operationsRoutes(operations: Operations): readonly Route[] {
   return [
     ...publicRoutes(operations),
@@ -117,7 +122,10 @@ export function operationsRoutes(operations: Operations): readonly Route[] {
   ];
 }
 
-/** Answers like the probes of Kubernetes' own servers: one line for each check with `?verbose`, and whenever one has failed. */
+/**
+ * Responds like the health endpoints of Kubernetes' own components, with one line per check if
+ * `?verbose` is set or any check fails.
+ */
 function answerReady(exchange: Exchange, { ready, checks }: Health): void {
   const isVerbose = exchange.query.has('verbose') || !ready;
   const lines = checks.map(

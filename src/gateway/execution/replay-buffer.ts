@@ -1,34 +1,47 @@
 import type { RepeatedText } from '../../sql/thread/messages.ts';
 
-/** When the statements take more memory, the transaction moves to an SQL thread before the next one. */
+/**
+ * Once the buffer exceeds this size, the transaction moves to an SQL thread before its next
+ * statement.
+ */
 const maxBytes = 16 * 1024 * 1024;
 
-/** What each statement takes beside its text and its parameters, roughly. */
+/** The approximate memory overhead per statement, in addition to its SQL and parameters. */
 const overheadBytes = 500;
 
-/** The memory for the parameters of the first statements. Later blocks grow with the transaction, up to the second size. */
+/**
+ * The sizes of the blocks that hold copied parameters. A transaction's first block has `first`
+ * bytes, and each later block doubles in size, up to a maximum of `most` bytes.
+ */
 const blockBytes = { first: 2048, most: 64 * 1024 } as const;
 
 const nothing = new Uint8Array(0);
 
 /**
- * Remembers the statements of an open explicit transaction, so that they can run again on an SQL thread when one of the next
- * statements takes too long.
+ * Records the statements of an open explicit transaction, so that they can be replayed on an SQL
+ * thread if a later statement runs too long.
  */
 export class ReplayBuffer {
   #texts: RepeatedText[] = [];
   #bytes = 0;
   #hasWritten = false;
-  /** Memory for copies, which is free from `#used` on. */
+  /**
+   * The block from which `copyOf` currently allocates its copies. The bytes from offset `#used`
+   * onward are free.
+   */
   #block = nothing;
   #used = 0;
 
-  /** The statements so far. Reads before the first write have seen only the version, so they are only there as checks of a concurrent transaction. */
+  /**
+   * The statements recorded so far. Reads that precede the first write depend only on the snapshot
+   * and need no replay, so they are recorded only in a concurrent transaction, which uses them for
+   * validation.
+   */
   get texts(): readonly RepeatedText[] {
     return this.#texts;
   }
 
-  /** A statement of the transaction may have changed something. */
+  /** True if any statement in the transaction may have made a change. */
   get hasWritten(): boolean {
     return this.#hasWritten;
   }
@@ -37,12 +50,16 @@ export class ReplayBuffer {
     return this.#bytes > maxBytes;
   }
 
-  /** Memory of all statements. */
+  /** The total memory used by the recorded statements. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** A copy of parameters for `add`: the main thread reuses the memory of requests. Copies share blocks, because each allocation is slow. */
+  /**
+   * Copies a statement's parameters so that they can be passed to `add`. A copy is needed because
+   * the main thread reuses request buffers. Copies are carved out of shared blocks, since
+   * allocating each one separately would be slow.
+   */
   copyOf(bytes: Uint8Array): Uint8Array {
     if (bytes.length === 0) return nothing;
     if (bytes.length > blockBytes.first / 2) return new Uint8Array(bytes);
@@ -57,20 +74,23 @@ export class ReplayBuffer {
     return copy;
   }
 
-  /** A statement has run in the transaction, or has begun it. */
+  /** Records a statement of the transaction, including the statement that began it. */
   add(text: RepeatedText, writes: boolean): void {
     this.#hasWritten ||= writes;
     this.#texts.push(text);
     this.#bytes += bytesOf(text);
   }
 
-  /** Forgets the statements that only check a newer version. */
+  /**
+   * Drops the statements that were recorded only to validate a concurrent transaction against a
+   * newer version.
+   */
   dropChecks(): void {
     this.#texts = this.#texts.filter(({ isCheck }) => !isCheck);
     this.#bytes = this.#texts.reduce((sum, text) => sum + bytesOf(text), 0);
   }
 
-  /** No transaction is open any more. */
+  /** Empties the buffer when the transaction ends. */
   clear(): void {
     if (this.#bytes === 0) return;
     this.#texts = [];

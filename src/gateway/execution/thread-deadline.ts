@@ -3,8 +3,8 @@ import type { Instant } from '../../base/ids.ts';
 import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
 
 /**
- * Stops a statement on an SQL thread that runs for too long without an answer. To wait for a free thread is allowed for the same
- * time, and does not count as running.
+ * Interrupts a statement on an SQL thread if it runs too long without responding. The wait for a
+ * free thread does not count as running time, but has a separate timeout of the same length.
  */
 export class ThreadDeadline {
   readonly #clock: Clock;
@@ -13,7 +13,7 @@ export class ThreadDeadline {
   #since: Instant;
   #timer: Timer | undefined;
 
-  /** @param timeoutMs 0: never */
+  /** @param timeoutMs 0 disables the timeout */
   constructor(clock: Clock, timeoutMs: number, running: ThreadStatement) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -29,7 +29,8 @@ export class ThreadDeadline {
   #check(): void {
     const { beganAt, threadStarts } = this.#running;
     if (beganAt !== undefined && beganAt > this.#since) this.#since = beganAt;
-    // On a busy machine a thread may take longer to start than the statement may run.
+    // Do not count thread startup, which on a busy machine can take longer than the statement
+    // timeout.
     if (beganAt === undefined && threadStarts) this.#since = this.#clock.now();
     const leftMs = this.#since + this.#timeoutMs - this.#clock.now();
     if (leftMs > 0) {

@@ -2,11 +2,17 @@ import { DqliteError } from '../../base/errors.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Request } from '../../protocol/requests.ts';
 
-/** Who a client is, and what it may do. Every connection has an identity, whatever it speaks. */
+/** A client's identity and permissions. Every connection has one, regardless of protocol. */
 export interface Identity {
-  /** The common name of its certificate, or the name of a user. `nobody`: the client has not said who it is. */
+  /**
+   * The common name of the client's certificate, or a user name. An unauthenticated client is
+   * called `nobody`.
+   */
   readonly name: string;
-  /** How the server knows the name. `server`: another server has checked it. */
+  /**
+   * How the client was authenticated. The value `server` means that another cluster member
+   * authenticated the client and is forwarding its requests.
+   */
   readonly proof:
     | 'certificate'
     | 'password'
@@ -16,75 +22,99 @@ export interface Identity {
     | 'same process'
     | 'nothing';
   /**
-   * What the client may do. Undefined: everything. The server looks here before each request, because the access file may
-   * change while the client is connected.
+   * The client's permissions, or undefined if it is unrestricted. The server reads this before
+   * every request, because the access file can change while the client is connected.
    */
   readonly rights: Rights | undefined;
-  /** With a token: everything that it allows, as the JSON of a `Grant`. */
+  /**
+   * For a client that authenticated with a token, the token's permissions as a JSON-encoded
+   * `Grant`.
+   */
   readonly grant?: string;
-  /** With a token that this server has checked: a digest, which tells it from others with the same grant. */
+  /**
+   * A digest of the client's token, which distinguishes it from other tokens with the same
+   * permissions. Set only if this server verified the token itself.
+   */
   readonly tokenId?: string | undefined;
-  /** With a password: the user still exists, but has another password now. */
+  /**
+   * True if the client logged in with a password that has since been changed, while its user still
+   * exists.
+   */
   readonly hasOldPassword?: boolean;
-  /** With a password: differs for each password that the user has had. */
+  /** For password authentication, a value that changes whenever the user's password does. */
   readonly revision?: string | undefined;
 }
 
-/** Tells who a client is, on every server alike. A user stays the same with a new password. */
+/**
+ * Returns a key that identifies a client consistently across servers. For a client that logged in
+ * with a password, the key stays the same when the password changes.
+ */
 export function holderKey({ grant, name, proof }: Identity): string {
   return `${proof}\0${grant ?? name}`;
 }
 
-/** Clients with the same key have the same rights at every moment. Only such clients may share a session. */
+/**
+ * Returns a key for deciding which clients may share a session. Two clients have the same key only
+ * if their permissions are guaranteed to stay identical.
+ */
 export function clientKey(identity: Identity): string {
   const { revision } = identity;
   return revision === undefined ? holderKey(identity) : `${holderKey(identity)}\0${revision}`;
 }
 
-/** Whether a client may do nothing at all. One that was admitted has lost its credential, or its entry. */
+/**
+ * Returns true if the client has no permissions at all. If the client was allowed in earlier, this
+ * means that its credential or its entry in the access file is no longer valid.
+ */
 export function isShutOut({ rights }: Identity): boolean {
   return rights?.known === false;
 }
 
-/** The error for a client that `isShutOut`. */
+/** Returns the error to send to a client that has no permissions (see `isShutOut`). */
 export function shutOutError({ hasOldPassword, name, proof }: Identity): DqliteError {
   if (hasOldPassword === true) return DqliteError.refusal('passwordEnded', name);
   return DqliteError.refusal(proof === 'token' ? 'tokenEnded' : 'mayNotEnter', name);
 }
 
-/** What somebody may do with a database. Who may write may also read. */
+/** A level of access to a database. Write access implies read access. */
 export type DatabaseRight = 'read' | 'write';
 
-/** What the access file allows to somebody. */
+/** The permissions that the access file grants to a client. */
 export interface Rights {
-  /** The client has an entry in the access file. Without one it may do nothing. */
+  /** True if the client has an entry in the access file. Without one, every request is denied. */
   readonly known: boolean;
-  /** The client may change members, leadership and weights. */
+  /**
+   * Whether the client may change the cluster's membership, transfer leadership, and set servers'
+   * weights.
+   */
   readonly changesCluster: boolean;
-  /** The client may connect as a member of the cluster. */
+  /** Whether the client may connect as a cluster member. */
   readonly speaksRaft: boolean;
-  /** Its right to the database with this name, which has one character for each byte, as in requests. */
+  /** Returns the client's access to a database. As in requests, the name is decoded as Latin-1. */
   rightTo(database: string): DatabaseRight | undefined;
 }
 
-/** What an auditor wants to know of a client. It never holds passwords, SQL or parameters. */
+/** An entry in the audit trail. It never contains passwords, SQL or parameters. */
 export interface AuditEvent {
-  /** `refused`: the client may not do it. `cluster changed`: it has changed members, leadership or weights. */
+  /**
+   * `refused` means that a request was denied. `cluster changed` means that the client changed the
+   * cluster's membership, its leader or a server's weight.
+   */
   readonly event: 'refused' | 'cluster changed';
   readonly name: string;
   readonly proof: Identity['proof'];
-  /** The address of the client. */
+  /** The client's address. */
   readonly client: string;
   readonly details: { readonly [field: string]: unknown };
 }
 
-/** The name and the password of a user. With an empty name the password is a signed token. */
+/** A user name and password. If the name is empty, the password is a signed token. */
 export interface Login {
   readonly user: string;
   readonly password: string;
 }
 
-/** The rights of somebody without an entry in the access file. */
+/** The permissions of a client with no entry in the access file. */
 export const noRights: Rights = {
   known: false,
   changesCluster: false,
@@ -92,7 +122,9 @@ export const noRights: Rights = {
   rightTo: () => undefined,
 };
 
-/** The rights of a server of the cluster, which opens databases only for its users. */
+/**
+ * The permissions of another cluster member. A member may open databases only on behalf of a user.
+ */
 export const serverRights: Rights = {
   ...noRights,
   known: true,
@@ -100,16 +132,20 @@ export const serverRights: Rights = {
   speaksRaft: true,
 };
 
-/** A client that has not shown who it is, and may do nothing. */
+/** An unauthenticated client, which has no permissions. */
 export const stranger: Identity = { name: 'nobody', proof: 'nothing', rights: noRights };
 
-/** The client of a server without an access file: it may do everything. */
+/** The identity of clients on a server without an access file. It is unrestricted. */
 export const anybody: Identity = { name: 'nobody', proof: 'nothing', rights: undefined };
 
 /**
- * What a client needs for each kind of request. `nothing`: the request itself says who the client is. `entry`: only an entry in
- * the access file. `database`: a right to the database that the request names. `sql`: a right to the open database; SQLite says
- * whether a statement writes.
+ * The permission that each kind of request requires.
+ * - `nothing`: none, because the request itself authenticates the client.
+ * - `entry`: any entry in the access file.
+ * - `database`: access to the database named in the request.
+ * - `sql`: access to the open database. SQLite determines whether a statement writes.
+ * - `cluster`: permission to change the cluster.
+ * - `raft`: permission to connect as a cluster member.
  */
 const needs: {
   readonly [K in Request['kind']]: 'nothing' | 'entry' | 'database' | 'sql' | 'cluster' | 'raft';
@@ -147,7 +183,7 @@ const needs: {
   transfer: 'cluster',
   weight: 'cluster',
   changeSetting: 'cluster',
-  // The request can propose to found a cluster.
+  // This request needs cluster permission because it can propose the creation of a new cluster.
   inquire: 'cluster',
   connect: 'raft',
   actFor: 'raft',
@@ -157,13 +193,13 @@ const needs: {
   logIn: 'nothing',
 };
 
-/** The request needs a right to the database that the client has open. */
+/** Returns true if the request requires access to the client's open database. */
 export function concernsOpenDatabase({ kind }: Request): boolean {
   return needs[kind] === 'sql';
 }
 
 /**
- * Checks whether a client may send this request, whatever database it has open.
+ * Checks that a client is allowed to send this request, regardless of which database it has open.
  * @throws DqliteError `mayNotEnter`, `mayNotOpen`, `mayNotChangeCluster`, `mayNotSpeakRaft`
  */
 export function checkRequest(identity: Identity, request: Request): void {
@@ -185,13 +221,16 @@ export function checkDatabase({ name, rights }: Identity, database: string): voi
   throw DqliteError.refusal('mayNotOpen', name, textOfName(database));
 }
 
-/** The errors of clients that may not do what they want. */
+/** The error codes that mean "access denied". */
 export const accessErrors: ReadonlySet<DqliteError['code']> = new Set([
   ...(['mayNotEnter', 'passwordEnded', 'tokenEnded', 'mayNotOpen', 'mayOnlyRead'] as const),
   ...(['mayNotChangeCluster', 'mayNotChangeSettings', 'mayNotSpeakRaft'] as const),
 ]);
 
-/** The name of a client that may not write to this database. Undefined: it may. */
+/**
+ * Returns the client's name, for use in error messages, if it lacks write access to this database.
+ * Returns undefined if it may write.
+ */
 export function readerOf({ name, rights }: Identity, database: string): string | undefined {
   return rights === undefined || rights.rightTo(database) === 'write' ? undefined : name;
 }

@@ -5,36 +5,52 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import type { MemberLog, ResponseOf } from '../../protocol/responses.ts';
 import type { Transition } from '../../raft/events.ts';
 
-/** Id and address of a leader. */
+/** A leader's id and address. */
 export type Leader = NonNullable<Transition['leader']>;
 
-/** Questions that this server asks other servers for its clients. */
+/** The requests that this server sends to other servers on behalf of its clients. */
 export interface ClusterView {
   /**
-   * Asks the voters who leads. A spare needs this, because the leader sends nothing to spares. Resolves with undefined
-   * when no voter names a leader within about a second.
+   * Asks the voters who the leader is. A spare (a member that neither votes nor receives the log)
+   * has no other way to find out, because the leader does not contact it. Resolves to undefined if
+   * no voter names a leader within about a second.
    */
   findLeader(): Promise<Leader | undefined>;
   /**
-   * Asks the leader for the newest entry that it has applied. The leader proves that it leads before it answers. Rejects with
-   * `notLeader` when no leader answers in time, or when the leader does not know this question.
+   * Asks the leader for its last applied entry. The leader confirms its leadership before it
+   * responds. Rejects with `notLeader` if no leader responds in time, or if the leader does not
+   * support this request.
    */
   newestEntry(): Promise<EntryName>;
-  /** Everything that was acknowledged before this instant is applied here. Absent: only reads find that out. */
+  /**
+   * Returns a time T such that this server is known to have applied every write that was
+   * acknowledged before T. If this optional method is absent, `FollowerReads` derives such a time
+   * from its own requests to the leader.
+   */
   currentAt?(): Instant;
   /**
-   * How far the log of each member is. Empty unless this server leads. Rejects with a DqliteError when this server
-   * stops.
+   * Returns the log position of each member, or an empty list if this server is not the leader.
+   * Rejects with a DqliteError if the server is shutting down.
    */
   memberLogs(): Promise<readonly MemberLog[]>;
-  /** The server that answers at this address. Undefined when none does, or when it does not tell. `stalled`: a process listens there, but does not answer in time. */
+  /**
+   * Asks the server at `address` to identify itself. Resolves to undefined if there is no server or
+   * it does not identify itself, and to `stalled` if a process is listening but does not respond in
+   * time.
+   */
   serverAt(
     address: string,
   ): Promise<Pick<Report, 'id' | 'address' | 'formats'> | 'stalled' | undefined>;
-  /** Whether a member has a connection to this server at present. A leader hears its followers so. */
+  /**
+   * Returns whether the member `id` currently has a connection open to this server. A follower
+   * needs such a connection to send its Raft responses to the leader.
+   */
   isConnected(id: ServerId): Promise<boolean>;
-  /** What this server tells another server about itself. @param proposal the cluster that the other server wants to found */
+  /**
+   * Returns this server's identity and state, in response to another server's `inquire` request.
+   * @param proposal the new cluster that the other server proposes to create
+   */
   report(proposal: Founding | undefined): Promise<Report>;
-  /** The records of a change feed for which another server asks. */
+  /** Returns the change feed records that another server has requested. */
   feedPiece(request: RequestOf<'changes'>): Promise<ResponseOf<'changes'>>;
 }

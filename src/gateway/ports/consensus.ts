@@ -2,24 +2,33 @@ import type { ServerId } from '../../base/ids.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Change, Transition } from '../../raft/events.ts';
 
-/** What sessions ask of Raft, which runs on another thread. Only what returns a promise waits for an answer. */
+/**
+ * The sessions' interface to Raft, which runs on another thread. Only the methods that return a
+ * promise wait for that thread.
+ */
 export interface Consensus {
-  /** The latest transition that Raft has reported: this server's state, the leader and the members. */
+  /**
+   * The most recent status that Raft has reported: this server's state, the leader and the members.
+   */
   readonly latest: Transition;
   /**
-   * This server leads and holds the leader's lease: no other server can lead now, so local reads are linearizable
-   * (Raft dissertation, section 6.4.1).
+   * Returns true if this server is the leader and holds the lease. No other server can then be
+   * leader, so local reads are linearizable (Raft dissertation, section 6.4.1).
    */
   leaseHeld(): boolean;
   /**
-   * Resolves when a majority has confirmed that this server led after the call, and everything that was committed
-   * by then is applied here. Rejects with `notLeader` or `leadershipLost`.
+   * Resolves once a quorum has confirmed that this server was still the leader at some point after
+   * this call, and everything committed by then has been applied locally. Rejects with `notLeader`
+   * or `leadershipLost`.
    */
   confirmLeadership(): Promise<void>;
-  /** Resolves when this server has applied this entry, which the leader has said to be committed. */
+  /** Resolves once this server has applied `entry`, which the leader has reported as committed. */
   untilApplied(entry: EntryName): Promise<void>;
-  /** Resolves when the change is committed. Rejects with the error that says why it is not possible. */
+  /**
+   * Changes the cluster membership. Resolves once the change is committed, or rejects with the
+   * reason why it cannot be made.
+   */
   change(change: Change): Promise<void>;
-  /** Resolves when another server leads. */
+  /** Transfers leadership, and resolves once another server is the leader. */
   transfer(to: ServerId | undefined): Promise<void>;
 }

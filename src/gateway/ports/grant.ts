@@ -1,21 +1,27 @@
 import { nameOfText } from '../../protocol/kinds.ts';
 import { type DatabaseRight, type Identity, noRights, type Rights } from './access.ts';
 
-/** What a signed token allows. A follower sends it to the leader as JSON: see the request `actForToken`. */
+/**
+ * The permissions in a signed token. A follower forwards them to the leader as JSON, in the
+ * `actForToken` request.
+ */
 export interface Grant {
-  /** For messages and the audit trail. */
+  /** The name shown in messages and in the audit trail. */
   readonly name: string;
-  /** The right to every database. Null: only `read` and `write` count. */
+  /**
+   * The access level that applies to all databases. If null, the token grants access only to the
+   * databases listed in `read` and `write`.
+   */
   readonly all: DatabaseRight | null;
   readonly read: readonly string[];
   readonly write: readonly string[];
-  /** Milliseconds since 1970. Null: never. */
+  /** The expiry time in milliseconds since the Unix epoch, or null if the token never expires. */
   readonly expiresAtMs: number | null;
-  /** The public key that has signed the token, in Base64. */
+  /** The public key of the token's signer, in Base64. */
   readonly key: string;
 }
 
-/** The holder of a token. A token gives rights to databases, and none to the cluster. */
+/** The identity of a token holder. Tokens grant access to databases only, never to the cluster. */
 export class TokenIdentity implements Identity {
   readonly name: string;
   readonly proof = 'token';
@@ -24,7 +30,10 @@ export class TokenIdentity implements Identity {
   readonly #rights: Rights;
   readonly #isValid: () => boolean;
 
-  /** @param isValid asked before each request: the token has not expired, and its key is still trusted */
+  /**
+   * @param isValid called before each request to check that the token has not expired and that its
+   * key is still trusted
+   */
   constructor(grant: Grant, isValid: () => boolean, tokenId?: string) {
     this.tokenId = tokenId;
     this.name = grant.name;
@@ -44,9 +53,10 @@ export class TokenIdentity implements Identity {
 }
 
 /**
- * The rights of a token without its expiry and its key, for the sessions of a connection that can
- * renew its token. The connection itself must end them when its latest token ends. Other
- * identities are returned as they are.
+ * Returns a copy of a token identity without its expiry time and signing key, so that sessions
+ * opened under it survive when the client renews its token. Because the copy never expires, the
+ * caller must close those sessions once the client's latest token is no longer valid. Other kinds
+ * of identity are returned unchanged.
  */
 export function renewable(identity: Identity): Identity {
   const grant = identity.grant === undefined ? undefined : parseGrant(identity.grant);
@@ -54,7 +64,7 @@ export function renewable(identity: Identity): Identity {
   return new TokenIdentity({ ...grant, expiresAtMs: null, key: '' }, () => true);
 }
 
-/** Reads `Identity.grant`. Undefined: the text is none. */
+/** Parses `Identity.grant`. Returns undefined if `text` is not a valid grant. */
 export function parseGrant(text: string): Grant | undefined {
   try {
     const { all, expiresAtMs, key, name, read, write }: Grant = JSON.parse(text);

@@ -1,65 +1,116 @@
-/** What a session allows its client. Times are in milliseconds, sizes in bytes. */
+/**
+ * The limits that a session enforces on its client. Times are in milliseconds and sizes in bytes.
+ */
 export interface SessionLimits {
-  /** The longest message. The server refuses a longer one and closes the connection. */
+  /** The maximum message size. The server rejects a larger message and closes the connection. */
   readonly maxMessageBytes: number;
-  /** The longest message of a client that has no database open yet. Such a client only needs short requests. */
+  /**
+   * The maximum message size for a client that has not opened a database yet, and therefore only
+   * needs to send short requests.
+   */
   readonly maxMessageBytesBeforeOpen: number;
-  /** Memory for the messages, prepared statements and answers of all clients together. See ClientMemory. */
+  /**
+   * The limit on the total memory used by the messages, prepared statements and responses of all
+   * clients. See `ClientMemory`.
+   */
   readonly maxClientMemoryBytes: number;
-  /** Clients that have opened a database. */
+  /** The maximum number of clients with an open database. */
   readonly maxSessions: number;
-  /** How long a writer waits for the write lock before it gets "database is locked". 0: it does not wait. */
+  /**
+   * How long a writer waits for the write lock before failing with "database is locked". With 0, it
+   * fails immediately.
+   */
   readonly busyTimeoutMs: number;
-  /** An open transaction without requests is rolled back after this time. 0: never. */
+  /** An open transaction is rolled back after being idle for this long. 0 disables the timeout. */
   readonly idleTransactionTimeoutMs: number;
-  /** How long clients wait for a new leader after the old one was lost. 0: they do not wait. */
+  /** How long clients wait for a new leader after the old one is lost. With 0, they do not wait. */
   readonly leaderWaitMs: number;
-  /** How long a read on a server that follows waits for the newest data. Then the client has to ask the leader. */
+  /**
+   * How long a read on a follower waits for that server's data to be fresh enough. After that, the
+   * client has to retry on the leader.
+   */
   readonly followerWaitMs: number;
-  /** A statement that runs longer without a pause is interrupted. 0: never. */
+  /**
+   * A statement that runs longer than this without pausing is interrupted. 0 disables the timeout.
+   */
   readonly statementTimeoutMs: number;
   /**
-   * A statement that can run on an SQL thread may use the main thread for this time. It must also have made some progress
-   * (`minBudgetChecks`), unless it has taken much longer. Time in which the thread waited for a processor hardly counts.
+   * How long a statement may run on the main thread before it moves to an SQL thread. Two rules
+   * keep CPU contention from making a short statement look long. First, most of the time spent
+   * waiting for a CPU is not counted. Second, a statement moves only after it has done a minimum
+   * amount of work (`minBudgetChecks`), unless it is far over budget.
    */
   readonly budgetMs: number;
-  /** How often SQLite must have asked whether the statement has to stop. It asks every thousand steps. */
+  /**
+   * The minimum number of progress handler calls before a statement is moved to an SQL thread.
+   * SQLite calls the handler every thousand virtual machine steps.
+   */
   readonly minBudgetChecks: number;
-  /** A longer statement is compiled on an SQL thread: compiling takes about a millisecond for each 10 KiB. */
+  /**
+   * A statement whose SQL text has more bytes than this is compiled on an SQL thread rather than on
+   * the main thread, because compiling takes about a millisecond per 10 KiB.
+   */
   readonly maxTextBytesHere: number;
-  /** A concurrent transaction that has written more pages takes the write lock: only one transaction of a database may be large. */
+  /**
+   * A concurrent transaction, which normally runs without the write lock, takes the lock once it
+   * has written more pages than this. The reason is that a database allows only one large
+   * transaction at a time.
+   */
   readonly maxConcurrentPages: number;
-  /** A statement that takes longer is reported. 0: none is. */
+  /** Statements that take longer than this are reported as slow. 0 disables the reports. */
   readonly slowStatementMs: number;
-  /** How much of a statement's text is shown in logs and in the trace. */
+  /** SQL is truncated to this length in logs and in the trace. */
   readonly maxLoggedSqlBytes: number;
-  /** A query ends when the client has not read its rows for this time, because it keeps old pages in memory. 0: never. */
+  /**
+   * A query is aborted if the client reads no rows for this long, because a stalled query keeps old
+   * page versions in memory. 0 disables the timeout.
+   */
   readonly maxStalledQueryMs: number;
-  /** Prepared statements of one session. */
+  /** The maximum number of prepared statements per session. */
   readonly maxStatementsPerSession: number;
-  /** Statements without PREPARE that a session keeps compiled for the next request. 0: none. */
+  /**
+   * The maximum number of ad hoc statements (sent without PREPARE) that a session caches for reuse.
+   * 0 disables the cache.
+   */
   readonly maxCachedStatementsPerSession: number;
-  /** The same for all sessions together. */
+  /** The maximum number of cached statements across all sessions. */
   readonly maxCachedStatements: number;
-  /** Read connections of one database. 0: each session reads on its own SQL connection. */
+  /**
+   * The maximum number of shared read connections per database. With 0, each session reads on its
+   * own SQL connection.
+   */
   readonly maxReadConnectionsPerDatabase: number;
-  /** Read connections of all databases together. */
+  /** The maximum number of read connections across all databases. */
   readonly maxReadConnections: number;
-  /** Statements that a read connection keeps compiled. */
+  /** The size of each read connection's statement cache. */
   readonly maxCachedStatementsPerReadConnection: number;
-  /** A longer text is not kept compiled, and runs on the session's own connection. */
+  /**
+   * SQL text longer than this is not cached, and runs on the session's own connection rather than
+   * on a shared read connection.
+   */
   readonly maxCachedTextBytes: number;
-  /** A compiled statement that takes more memory is not kept. A short text can need much, because of views. */
+  /**
+   * A compiled statement that uses more memory than this is not cached. Views can make even a short
+   * statement large.
+   */
   readonly maxCachedStatementBytes: number;
-  /** Rows of a writing statement (RETURNING) wait in memory until the write is committed: at most this much. */
+  /**
+   * The maximum size of the RETURNING rows of a write, which are buffered in memory until it
+   * commits.
+   */
   readonly maxReturningBytes: number;
-  /** The server reads no more from a client while this much of its requests waits. */
+  /** The server stops reading from a client while this many bytes of its requests are queued. */
   readonly maxQueuedRequestBytes: number;
-  /** The server produces no more answers for a client while this much waits to be read. */
+  /**
+   * The server stops producing responses for a client while this many bytes of earlier responses
+   * are waiting for the client to read them.
+   */
   readonly outputHighWaterBytes: number;
 }
 
-/** Good values for most uses. The server replaces those that an operator can set. */
+/**
+ * Defaults that suit most workloads. The server overrides the ones that an operator can configure.
+ */
 export const defaultSessionLimits: SessionLimits = {
   maxMessageBytes: 64 * 1024 * 1024,
   maxMessageBytesBeforeOpen: 4096,

@@ -1,35 +1,42 @@
 import type { RequestOf } from '../../protocol/requests.ts';
 
 /**
- * The way back to one client. The transport implements it over a socket, and calls `receive`, `drained` and `close` of
- * the client's RequestLoop.
+ * The outgoing side of a client connection. The transport implements it over a socket, and calls
+ * `receive`, `drained` and `close` on the client's `RequestLoop`.
  */
 export interface Output {
-  /** The address of the client. */
+  /** The client's address. */
   readonly client: string;
   /**
-   * Sends bytes, in order. True: they are sent, and the caller may use their memory again. False: the transport keeps
-   * the memory, which must not change any more.
+   * Sends bytes, in order. Returns true if they have been sent and the caller may reuse the buffer.
+   * Returns false if the transport has retained the buffer, which must then not be modified.
    */
   write(bytes: Uint8Array): boolean;
-  /** Bytes written that the network has not taken. The transport calls `drained` when the number falls to 0. */
+  /**
+   * The number of bytes written but not yet accepted by the network. The transport calls `drained`
+   * when it drops to 0.
+   */
   readonly bufferedBytes: number;
   /**
-   * Reads what has arrived from the client now. A session calls it while a long statement blocks the event loop. Empty
-   * when nothing has arrived, undefined when the client is gone. `receive` does not get these bytes again.
+   * Synchronously reads whatever the client has sent. A session calls this while a long statement
+   * is blocking the event loop. Returns an empty buffer if nothing has arrived, or undefined if the
+   * client has disconnected. Bytes returned here are never passed to `receive`.
    */
   readNow(): Buffer | undefined;
-  /** Reads no more from the client until `resumeReading`: enough of its requests wait. */
+  /**
+   * Stops reading from the client until `resumeReading`, because too many of its requests are
+   * queued.
+   */
   pauseReading(): void;
   resumeReading(): void;
   /**
-   * Closes the connection after the session has ended. The client can still read what was written, unless it had
-   * stopped reading before.
+   * Closes the connection after the session has ended. The client can still read the data already
+   * written, unless it had stopped reading earlier.
    */
   close(): void;
   /**
-   * The client sent CONNECT: it is another server, and the connection carries Raft from now on. `rest` has the bytes
-   * that came behind the request. The session has ended.
+   * Hands the connection over to Raft after another server has sent CONNECT. `rest` holds the bytes
+   * that followed the request. The session has already ended.
    */
   becomePeer(peer: RequestOf<'connect'>, rest: Buffer): void;
 }

@@ -1,26 +1,32 @@
 import { Histogram, requestBucketsMs } from '../../base/histogram.ts';
 
-/** What a request for SQL spends its time with, in milliseconds. */
+/** A breakdown of the time taken by an SQL request, in milliseconds. */
 export interface PhaseTimes {
-  /** It waits for the write lock, for a leader, or for a proof of leadership. */
+  /** Time spent waiting for the write lock, for a leader, or for confirmation of leadership. */
   readonly waiting: number;
-  /** SQLite runs its statement, on any thread. */
+  /** Time spent executing in SQLite, on any thread. */
   readonly running: number;
-  /** The other servers write its transaction, or one that its answer shows, to their disks. */
+  /**
+   * Time spent waiting for other servers to persist the request's transaction, or a transaction
+   * that its response depends on.
+   */
   readonly replicating: number;
-  /** The client has not read its rows yet. */
+  /** Time spent waiting for the client to read the rows. */
   readonly sending: number;
 }
 
-/** Counts the requests for SQL of all sessions, since the start of the server. */
+/** Statistics on the SQL requests of all sessions since the server started. */
 export class RequestTimes {
-  /** Requests that only read. */
+  /** The latencies of read-only requests. */
   readonly reads = new Histogram(requestBucketsMs);
-  /** Requests with a statement that may write. */
+  /** The latencies of requests with a statement that may write. */
   readonly writes = new Histogram(requestBucketsMs);
-  /** How many requests have failed, by the code of the error. */
+  /** The number of failed requests per error code. */
   readonly failures = new Map<string, number>();
-  /** The sums of `PhaseTimes`, in the order of its members. */
+  /**
+   * The total time spent in each phase, in milliseconds: waiting, running, replicating and sending,
+   * in that order (see `PhaseTimes`).
+   */
   readonly #phasesMs = new Float64Array(4);
 
   addPhases({ waiting, running, replicating, sending }: PhaseTimes): void {
@@ -31,7 +37,7 @@ export class RequestTimes {
     (sums[3] as number) += sending;
   }
 
-  /** The same for a request that did not wait. */
+  /** A shortcut for `addPhases`, for a request that never waited. */
   addRunning(ms: number): void {
     (this.#phasesMs[1] as number) += ms;
   }
@@ -46,10 +52,10 @@ export class RequestTimes {
   }
 }
 
-/** Counts the requests for SQL to one database. */
+/** Statistics on the SQL requests to one database. */
 export interface DatabaseUse {
   reads: number;
   writes: number;
-  /** Milliseconds that its requests took. */
+  /** The total duration of the requests counted in `reads` and `writes`. */
   spentMs: number;
 }

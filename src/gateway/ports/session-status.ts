@@ -1,45 +1,60 @@
-/** A request for SQL that is not answered yet. */
+/** An SQL request that is still in flight. */
 export type RunningStatement = {
-  /** The number of the connection, for `dqlited kill`. */
+  /** The connection id, as accepted by `dqlited kill`. */
   readonly id: number;
-  /** The address of the client. */
+  /** The client's address. */
   readonly client: string;
   readonly database: string;
-  /** The kind of the request. */
+  /** The request type. */
   readonly request: string;
-  /** Whole milliseconds since the request arrived. */
+  /** The time since the request arrived, in whole milliseconds. */
   readonly forMs: number;
-  /** What the request waits for, for example "the write lock" or "an SQL thread", which runs it. Undefined: for its turn. */
+  /**
+   * What the request is waiting for, such as "the write lock". A request that is running on an SQL
+   * thread reports "an SQL thread". Undefined if the request has merely yielded to other sessions.
+   */
   readonly waitsFor: string | undefined;
-  /** The beginning of the text, without the values of parameters. Undefined when the statement is gone. */
+  /**
+   * The beginning of the SQL text, without parameter values. Undefined if the request refers to a
+   * prepared statement that no longer exists.
+   */
   readonly sql: string | undefined;
 };
 
-/** A connected client, and what it does. */
+/** The status of a connected client. */
 export type SessionStatus = {
-  /** The number of the connection. */
+  /** The connection id. */
   readonly id: number;
-  /** The address of the client. */
+  /** The client's address. */
   readonly client: string;
-  /** Who the client is. `nobody`: it has not said so. */
+  /** The client's name, or `nobody` if it has not authenticated. */
   readonly user: string;
-  /** Undefined: the client has no database open. */
+  /** Undefined if the client has not opened a database. */
   readonly database: string | undefined;
-  /** `statement`: a request for SQL is not answered yet. `transaction`: one is open, and the client sends nothing. */
+  /**
+   * `statement` means that an SQL request is in flight, and `transaction` that the client is idle
+   * in a transaction.
+   */
   readonly doing: 'statement' | 'transaction' | 'nothing';
-  /** Whole milliseconds since the statement began, or since the client with an open transaction has sent anything. */
+  /**
+   * How long the statement has been running, or how long the client has been idle in its
+   * transaction, in whole milliseconds.
+   */
   readonly forMs: number | undefined;
-  /** See `RunningStatement`. */
+  /** What the request in flight is waiting for. See `RunningStatement`. */
   readonly waitsFor: string | undefined;
-  /** Other writers of the database wait for this client. */
+  /** True if this client is blocking other writers to the database. */
   readonly holdsWriteLock: boolean;
-  /** See `RunningStatement`. */
+  /** The beginning of the SQL text of the request in flight. See `RunningStatement`. */
   readonly sql: string | undefined;
 };
 
 /**
- * What an operator has ended. `statement`: it fails with "interrupted". `transaction`: it is rolled back, and the client hears of it
- * with its next request. `commit`: nothing, because the statement has run and is being replicated. `nothing`: the client does
- * nothing that could be ended. `gone`: there is no such connection.
+ * The effect of an operator's request to interrupt a client.
+ * - `statement`: the running statement fails with "interrupted".
+ * - `transaction`: the transaction is rolled back, and the client finds out on its next request.
+ * - `commit`: no effect, because the statement has finished and is being replicated.
+ * - `nothing`: there was nothing to interrupt.
+ * - `gone`: there is no such connection.
  */
 export type Interruption = 'statement' | 'transaction' | 'commit' | 'nothing' | 'gone';

@@ -1,18 +1,27 @@
 import type { RequestOf } from '../../protocol/requests.ts';
 
-/** A request for SQL that took long. Times are whole milliseconds. */
+/** A report of a slow SQL request. Times are in whole milliseconds. */
 export interface SlowStatement {
   readonly database: string;
   readonly request: SqlRequest['kind'];
-  /** From the arrival of the request to the end of its answer. */
+  /** The time from the arrival of the request to the end of its response. */
   readonly durationMs: number;
-  /** The part before a statement ran: the wait for a leader, for the write lock, or for a proof of leadership. */
+  /**
+   * The time spent waiting for a leader, for the write lock, or for confirmation of leadership
+   * before a statement started running.
+   */
   readonly waitingMs: number;
-  /** The part after a statement was last seen running, until the answer was committed. */
+  /**
+   * The time spent committing. The exact end of execution is not recorded, so this is measured from
+   * the last time that the statement was known to be running until its result was committed.
+   */
   readonly committingMs: number;
-  /** Rows that were sent or changed. Undefined for a request that failed. */
+  /** The number of rows sent or changed. Undefined if the request failed. */
   readonly rows: number | undefined;
-  /** The beginning of the text, without the values of parameters. Undefined when the statement is gone. */
+  /**
+   * The beginning of the SQL text, without parameter values. Undefined if the request refers to a
+   * prepared statement that no longer exists.
+   */
   readonly sql: string | undefined;
 }
 

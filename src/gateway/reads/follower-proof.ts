@@ -6,19 +6,21 @@ import type { Freshness } from '../ports/freshness.ts';
 import type { FollowerReads } from './follower-reads.ts';
 import type { ReadProof } from './read-proof.ts';
 
-/** The dependencies of `FollowerProof`. */
 export interface FollowerProofDependencies {
   readonly reads: FollowerReads;
   readonly machine: Pick<SqlStateMachine, 'appliedIndex'>;
   readonly replica: Pick<Replica, 'changedIndex'>;
-  /** What the client accepts now. */
+  /** Returns the client's current freshness requirement. */
   readonly accepted: () => Freshness;
 }
 
-/** Tells one session on a server that follows when it may answer a read. */
+/** Decides when a session on a follower may respond to a read. */
 export class FollowerProof implements ReadProof {
   readonly #deps: FollowerProofDependencies;
-  /** The version that the answer shows, and an entry that is not older than it. */
+  /**
+   * `#shownVersion` is the database version most recently passed to `mayShow`. `#shownIndex` is an
+   * upper bound on the index of the log entry that produced that version.
+   */
   #shownVersion = -1;
   #shownIndex = 0 as Index;
 
@@ -38,8 +40,9 @@ export class FollowerProof implements ReadProof {
   }
 
   /**
-   * The read may have seen an entry that the leader has not applied yet. If its answer left now, the next read could ask the leader
-   * and see older data. Who accepts old data accepts that, too.
+   * Returns whether a response may reveal `version`. This follower may have applied an entry that
+   * the leader has not applied yet, in which case a later read on the leader could return older
+   * data. That is acceptable only if the client has opted in to stale reads.
    */
   mayShow(version: number): boolean {
     const { accepted, reads, replica } = this.#deps;

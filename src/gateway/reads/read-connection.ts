@@ -3,24 +3,34 @@ import { atFirstToken } from '../../base/sql-statements.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
 import type { StatementCache } from '../statements/statement-cache.ts';
 
-/** The session whose statement a read connection runs. */
+/** The session that has borrowed a read connection. */
 export interface ReadUser {
   readonly engine: Engine;
-  /** SQLite asks this while the statement runs. True interrupts the statement. */
+  /** Called by SQLite's progress handler. Returning true interrupts the statement. */
   mustStop(beforeLongStep?: boolean): boolean;
-  /** The statement has read this version of the database: the answer must wait until it is committed. */
+  /**
+   * Records that the statement read `version`, so the response must wait until that version is
+   * committed.
+   */
   dependOn(version: number): void;
 }
 
-/** An SQL connection for plain reads that all sessions of a database share. One session at a time uses it. */
+/**
+ * An SQL connection for plain reads. It is shared by all sessions of a database, but used by only
+ * one at a time.
+ */
 export class ReadConnection {
   readonly connection: Connection;
   readonly texts: StatementCache;
-  /** See `ReadConnections`: a connection of an older generation is closed when its user gives it back. */
+  /**
+   * The value of the pool's generation counter when this connection was opened. The pool increments
+   * the counter to replace all its connections, and closes a connection from an older generation
+   * when it is returned. See `ReadConnections`.
+   */
   readonly generation: number;
-  /** The engine has failed: nothing of this connection may be called any more. */
+  /** True if the engine has failed, after which this connection must not be used. */
   gone = false;
-  /** The statement has paused to let other sessions run. */
+  /** True if the borrower's statement has run long enough to yield to other sessions. */
   paused = false;
   #lent:
     | { readonly user: ReadUser; readonly text: string; readonly statement: Statement }
@@ -33,25 +43,27 @@ export class ReadConnection {
     connection.onProgress((beforeLongStep) => this.#lent?.user.mustStop(beforeLongStep) === true);
   }
 
-  /** Gives the connection to a session, with a statement that is ready to run. */
+  /** Lends the connection to a session, with a statement that is ready to run. */
   lend(user: ReadUser, text: string, statement: Statement): void {
     this.#lent = { user, text, statement };
   }
 
-  /** The statement that the user runs, and its text. Undefined when nobody uses the connection. */
+  /** The borrower's statement and its SQL, or undefined if the connection is not in use. */
   get lent(): { readonly text: string; readonly statement: Statement } | undefined {
     return this.#lent;
   }
 
-  /** The user has given the connection back. */
+  /** Marks the connection as returned. */
   takeBack(): void {
     this.#lent = undefined;
     this.paused = false;
   }
 
   /**
-   * The first step of a statement, as `Statement.step`. Undefined: SQLite has compiled the statement again, and now it must
-   * run on the session's own connection. @throws DqliteError SQLite's error
+   * Runs the first step of a statement, like `Statement.step`. Returns undefined if SQLite
+   * recompiled the statement, and the recompiled statement can run only on the session's own
+   * connection.
+   * @throws DqliteError SQLite's error
    */
   firstStep(statement: Statement): boolean | undefined {
     let more: boolean;
@@ -67,13 +79,19 @@ export class ReadConnection {
   }
 }
 
-/** The text begins like a plain read. The compiled statement says whether it is one. */
+/**
+ * Returns true if the first keyword suggests a plain read (see `isPlainRead`). The statement has to
+ * be compiled to be sure.
+ */
 export function mayBePlainRead(text: string): boolean {
   const first = atFirstToken(text);
   return first.is('SELECT') || first.is('WITH') || first.is('VALUES');
 }
 
-/** The statement returns rows of the database, changes nothing, and does not depend on its SQL connection. */
+/**
+ * Returns true if the statement returns rows, changes nothing, and does not depend on the state of
+ * its SQL connection.
+ */
 export function isPlainRead(statement: Statement): boolean {
   return statement.readOnly && !statement.connectionBound && statement.columnCount > 0;
 }

@@ -5,13 +5,13 @@ import type { Database } from '../../vfs/versions/database.ts';
 import { StatementCache, type StatementCaches } from '../statements/statement-cache.ts';
 import { isPlainRead, mayBePlainRead, ReadConnection, type ReadUser } from './read-connection.ts';
 
-/** How many read connections there may be, and what they keep. */
+/** Limits on the number of read connections and on their caches. */
 export interface ReadConnectionLimits {
-  /** Of one database. 0: none. */
+  /** The maximum number of read connections per database. 0 disables read connections. */
   readonly perDatabase: number;
-  /** Of all databases together. */
+  /** The maximum number of read connections across all databases. */
   readonly total: number;
-  /** Statements that each read connection keeps compiled. */
+  /** The size of each read connection's statement cache. */
   readonly statements: number;
 }
 
@@ -19,7 +19,7 @@ export interface ReadConnectionLimits {
 export class ReadConnectionBudget {
   readonly limits: ReadConnectionLimits;
   readonly caches: StatementCaches;
-  /** Read connections that are open. */
+  /** The number of open read connections. */
   open = 0;
 
   constructor(limits: ReadConnectionLimits, caches: StatementCaches) {
@@ -32,29 +32,43 @@ export class ReadConnectionBudget {
   }
 }
 
-/** After a long read, the next reads with the same text run on their sessions' own connections: so many of them. */
+/**
+ * Once a query has turned out to be slow, this many of its subsequent runs bypass the pool and use
+ * the session's own connection.
+ */
 const readsAfterLongRead = 100;
 
-/** Texts that are known to need the session's own connection. When there are more, all are forgotten. */
+/**
+ * The maximum number of queries that the pool remembers as having to run on a session's own
+ * connection. When the limit is reached, all of them are forgotten.
+ */
 const maxOwnTexts = 256;
 
 /**
- * The read connections of one database. All sessions use the same page cache and the same compiled statements, which
- * would be cold on a connection of their own. Nearly all reads end before another begins, so one read connection does
- * the work. A long read keeps its connection, and the next read gets another one. When the limit is reached, reads run on
- * the sessions' own connections.
+ * The pool of read connections for one database. Sharing them gives every session a warm page cache
+ * and statement cache, both of which would be cold on a per-session connection. Nearly all reads
+ * finish before the next one starts, so a single connection does most of the work. A long read
+ * holds on to its connection, and the next read gets a different one. Once the limit is reached,
+ * reads fall back to the sessions' own connections.
  */
 export class ReadConnections {
   readonly #database: Database;
   readonly #budget: ReadConnectionBudget;
-  /** Connections without a user. The last one was used last, and is used next: its cache is warm. */
+  /** The idle connections, as a stack, so that the one with the warmest cache is reused first. */
   #idle: ReadConnection[] = [];
   readonly #open = new Set<ReadConnection>();
-  /** Grows when all read connections have to be replaced. */
+  /** Incremented whenever all read connections have to be replaced. */
   #generation = 0;
-  /** Texts that run on the session's own connection, with how many more times they do. */
+  /**
+   * Maps each query that must bypass the pool to the number of runs for which it still has to do
+   * so.
+   */
   readonly #ownTexts = new Map<string, number>();
-  /** When this version is committed, queries are planned with new statistics, which open connections do not notice. */
+  /**
+   * The database version in which the query planner's statistics change, or infinity if no change
+   * is pending. Open connections would not pick up the new statistics, so they are replaced once
+   * this version is committed.
+   */
   #renewAt = Number.POSITIVE_INFINITY;
 
   constructor(database: Database, budget: ReadConnectionBudget) {
@@ -62,12 +76,12 @@ export class ReadConnections {
     this.#budget = budget;
   }
 
-  /** Read connections that are open. */
+  /** The number of open read connections. */
   get size(): number {
     return this.#open.size;
   }
 
-  /** The engine has failed, and all its connections are gone. */
+  /** Drops all connections without closing them, after the engine has failed. */
   abandon(): void {
     for (const reader of this.#open) {
       reader.gone = true;
@@ -78,7 +92,7 @@ export class ReadConnections {
     this.#idle = [];
   }
 
-  /** Closes the idle connections. Connections in use are closed when they are given back. */
+  /** Closes the idle connections. Those in use are closed when they are returned. */
   renew(): void {
     this.#renewAt = Number.POSITIVE_INFINITY;
     this.#generation++;
@@ -88,15 +102,16 @@ export class ReadConnections {
     for (const reader of idle) this.#close(reader);
   }
 
-  /** Replaces all read connections as soon as this version is committed. */
+  /** Replaces all read connections as soon as `version` is committed. */
   renewAt(version: number): void {
     this.#renewAt = version;
   }
 
   /**
-   * Lends a connection to `user`, with the statement of exactly this text ready to run. Return it with `giveBack`.
-   * Undefined: the statement is no plain read, or no connection is free. @throws DqliteError when the text cannot be
-   * compiled
+   * Lends a connection to `user`, with a statement for exactly this SQL ready to run. The caller
+   * must return it with `giveBack`. Returns undefined if the statement is not a plain read or no
+   * connection is available.
+   * @throws DqliteError if the SQL fails to compile
    */
   take(user: ReadUser, text: string): ReadConnection | undefined {
     if (this.#database.committedVersion >= this.#renewAt) this.renew();
@@ -115,14 +130,16 @@ export class ReadConnections {
     return reader && this.#compiled(reader, user, text);
   }
 
-  /** The statement has ended, with or without success. */
+  /** Returns a connection to the pool after its statement has finished or failed. */
   giveBack(reader: ReadConnection): void {
     const { lent, paused } = reader;
     reader.takeBack();
     if (reader.gone) return;
-    // When the engine is broken, `reset` throws. Then `abandon` follows.
+    // There is no need to check here whether the engine has failed. If it has, `#putBack` throws
+    // when it resets the statement, and `abandon` cleans up the connection afterwards.
     if (lent !== undefined) this.#putBack(reader, lent.text, lent.statement, paused);
-    // The next user must not see the version that an unfinished statement still pins.
+    // Reuse the connection only if it is idle. Otherwise the next borrower would see the snapshot
+    // that an unfinished statement still holds.
     const usable = reader.connection.idle && reader.generation === this.#generation;
     if (usable) this.#idle.push(reader);
     else this.#close(reader);
@@ -136,14 +153,19 @@ export class ReadConnections {
     texts.giveBack(text, statement);
   }
 
-  /** Compiles the text. Undefined when it is no plain read; the connection is free again then. */
+  /**
+   * Compiles `text` and lends the connection to `user`. If the statement is not a plain read,
+   * releases the connection and returns undefined.
+   */
   #compiled(reader: ReadConnection, user: ReadUser, text: string): ReadConnection | undefined {
     const { connection } = reader;
     const sql = Buffer.from(text, 'latin1');
     let statement: Statement | undefined;
     try {
       const prepared = connection.prepareBriefly(sql);
-      // See Executor.compile.
+      // Compiling recorded that the connection read the schema at some database version. Discard
+      // that dependency: SQLite rechecks the schema when the statement starts, so the response does
+      // not depend on the version seen at compile time.
       connection.takeDependency();
       if (prepared !== undefined && isBlankFrom(sql, prepared.tail)) statement = prepared.statement;
       else prepared?.statement?.finalize();
@@ -175,7 +197,10 @@ export class ReadConnections {
     this.#ownTexts.set(text, times);
   }
 
-  /** Undefined: the limit is reached, or the engine has no memory for another connection. */
+  /**
+   * Opens a read connection. Returns undefined if the limit has been reached, or if the engine has
+   * no memory for another connection.
+   */
   #openConnection(engine: Engine): ReadConnection | undefined {
     const { limits, caches, hasCapacity } = this.#budget;
     if (!hasCapacity || this.#open.size >= limits.perDatabase) return undefined;

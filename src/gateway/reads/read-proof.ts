@@ -2,17 +2,26 @@ import type { Wait, Waiter } from '../../sql/waiter.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import { SharedQuestion } from './shared-question.ts';
 
-/** Tells the sessions of a server when it may answer reads. */
+/** Decides when this server's data is fresh enough for its sessions to serve reads. */
 export interface ReadProof {
-  /** A read that runs now is new enough, and nobody has to be asked. */
+  /**
+   * Returns true if a read that runs now is known to be fresh enough without contacting another
+   * server.
+   */
   held(): boolean;
-  /** Resumes the waiter when a read is new enough that began before this call. */
+  /** Resumes the waiter once reads that started before this call are known to be fresh enough. */
   wait(waiter: Waiter): Wait;
-  /** An answer that shows this version of the database may leave. Otherwise `wait` again, and ask again. */
+  /**
+   * Returns whether a response that reveals data from database version `version` may be sent. If
+   * not, call `wait` and check again.
+   */
   mayShow(version: number): boolean;
 }
 
-/** The proof of a leader: no other server leads. It has a lease, or asks a majority. */
+/**
+ * Confirms that this server is still the leader, either by checking its lease or by contacting a
+ * quorum.
+ */
 export class LeaderProof implements ReadProof {
   readonly #consensus: Consensus;
   readonly #question: SharedQuestion;

@@ -18,13 +18,16 @@ import { waitForPromise } from '../waiting/waits.ts';
 const noServer = { id: 0n, address: '' };
 
 /**
- * Names the leader. While the cluster changes its leader, the answer waits for the new one. A leader that hands over does not
- * name itself: it would refuse the client's requests, and clients give up after a few refusals. A server that does not hear
- * from the leader asks the voters.
+ * Responds with the current leader. During a leadership change, the response is delayed until the
+ * new leader is known. A leader that is transferring leadership does not report itself, because it
+ * would reject the client's requests, and clients give up after a few rejections. A non-voter that
+ * does not know the leader asks the voters.
  */
 export function leader(session: Session, _request: RequestOf<'leader'>): Steps | undefined {
   const known = knownLeader(session);
-  // A witness that finds no successor in time is named, too: it can add servers.
+  // A witness is a voter that serves no clients and normally hands over leadership if it is
+  // elected. So if the leader is a witness, wait for its successor. If there is none in time,
+  // report the witness, since it can at least add servers to the cluster.
   if (known === undefined || known.isWitness) return findLeader(session);
   nameLeader(session, known);
   return undefined;
@@ -60,7 +63,7 @@ function nameLeader(session: Session, { id, address }: { id: bigint; address: st
   }
 }
 
-/** The newest configuration of this server's log, committed or not. */
+/** Responds with the latest configuration in this server's log, whether or not it is committed. */
 export function cluster(session: Session, { format }: RequestOf<'cluster'>): undefined {
   const { servers } = session.shared.consensus.latest.configuration;
   if (format === 1n) session.reply({ kind: 'servers', servers });
@@ -86,7 +89,10 @@ export function describe(session: Session, { format }: RequestOf<'describe'>): u
   session.reply({ kind: 'metadata', failureDomain: server.failureDomain, weight });
 }
 
-/** Tells another server who this server is, and whether it takes part in the founding of a cluster. */
+/**
+ * Reports this server's identity to another server, and whether it is taking part in creating a new
+ * cluster.
+ */
 export function* inquire(session: Session, { format, proposal }: RequestOf<'inquire'>): Steps {
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
   const proposed = proposal === '' ? undefined : readFounding(proposal);
@@ -98,7 +104,7 @@ export function* inquire(session: Session, { format, proposal }: RequestOf<'inqu
   session.reply({ kind: 'report', format: 1n, report });
 }
 
-/** Another server has lost a page on its disk. It checks what it gets. */
+/** Sends a page to a server that has lost its own copy on disk. The receiver verifies the page. */
 export function page(session: Session, { filename, format, number }: RequestOf<'page'>): undefined {
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
   const database = session.shared.machine.replicas.get(filename)?.database;
@@ -107,7 +113,7 @@ export function page(session: Session, { filename, format, number }: RequestOf<'
   session.reply({ kind: 'page', content });
 }
 
-/** Another server lacks a range of a change feed. */
+/** Sends a range of a change feed to a server that is missing it. */
 export function* changes(session: Session, request: RequestOf<'changes'>): Steps {
   if (request.format !== 0n && request.format !== 2n) throw DqliteError.of('badFormatVersion');
   let piece: ResponseOf<'changes'> | undefined;
@@ -158,20 +164,22 @@ export function* transfer(session: Session, { id }: RequestOf<'transfer'>): Step
   session.reply({ kind: 'empty', unused: 0n });
 }
 
-/** Asks Raft for a change of the members, and answers the client. */
+/** Submits a membership change to Raft and responds to the client. */
 export function* change(session: Session, wanted: Change): Steps {
   const { consensus, machine } = session.shared;
   mustLead(session);
   if (wanted.id === 0n)
     throw DqliteError.of(wanted.kind === 'assign' ? 'serverNotFound' : 'badServerId');
-  // A server that does not know large transactions could join while one begins.
+  // Before adding a server, stop splitting large transactions into several log entries. The new
+  // server may not support split transactions, and one could otherwise start just as it joins the
+  // cluster.
   if (wanted.kind === 'add' || wanted.kind === 'replace') machine.holdParts();
   yield* session.task.pause((task) => waitForPromise(consensus.change(wanted), task), undefined);
   session.login.audit('cluster changed', { ...wanted });
   session.reply({ kind: 'empty', unused: 0n });
 }
 
-/** Tells a server that follows what it has to apply before it answers a read. */
+/** Tells a follower which entry it must apply before it can serve a read. */
 export function* newestEntry(session: Session, { after }: RequestOf<'newestEntry'>): Steps {
   const { leaderProof, machine } = session.shared;
   if (after > 0 && after === machine.appliedIndex && machine.leadingTerm !== undefined) {
@@ -185,10 +193,13 @@ export function* newestEntry(session: Session, { after }: RequestOf<'newestEntry
   session.reply({ kind: 'entry', ...machine.newestEntry });
 }
 
-/** How long a follower with subscribers waits for an answer when nothing is committed. */
+/**
+ * A follower with subscribers long-polls the leader for new commits. This is how long the leader
+ * holds that request if nothing is committed.
+ */
 const longestCommitWaitMs = 1000;
 
-/** Resolves after the next commit or transition, or after `longestCommitWaitMs`. */
+/** Resolves after the next commit or Raft state change, or after `longestCommitWaitMs`. */
 function nextCommit({ shared: { clock, machine } }: Session): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
@@ -203,7 +214,7 @@ function nextCommit({ shared: { clock, machine } }: Session): Promise<void> {
   });
 }
 
-/** @throws DqliteError when this server does not lead */
+/** @throws DqliteError if this server is not the leader */
 export function mustLead(session: Session): void {
   const { state }: Transition = session.shared.consensus.latest;
   if (state !== 'leader') throw DqliteError.of('notLeader');

@@ -9,14 +9,16 @@ import type { SessionLogin } from '../sessions/session-login.ts';
 import { ToldState } from '../sessions/session-state.ts';
 import type { Steps } from '../waiting/task.ts';
 
-/** WELCOME tells clients this time. Like C servers, this server does not enforce it. */
+/**
+ * The timeout advertised to clients in WELCOME. Like C servers, this server does not enforce it.
+ */
 const heartbeatTimeoutMs = 15_000;
 
 export function client(session: Session, _request: RequestOf<'client'>): undefined {
   session.reply({ kind: 'welcome', heartbeatTimeoutMs });
 }
 
-/** Another server sends the requests of its own users, for example of those who speak HTTP. */
+/** Lets another server forward requests on behalf of one of its users, such as an HTTP client. */
 export function actFor(session: Session, { user }: RequestOf<'actFor'>): undefined {
   loginOf(session).actFor(session.shared.identify(user));
   session.reply({ kind: 'empty', unused: 0n });
@@ -35,13 +37,19 @@ export function* logIn(session: Session, { user, password }: RequestOf<'logIn'>)
   session.reply({ kind: 'empty', unused: 0n });
 }
 
-/** A client can only become somebody else before it opens a database. @throws DqliteError `alreadyOpen` */
+/**
+ * Returns the session's login. A client can only change its identity before it opens a database.
+ * @throws DqliteError `alreadyOpen`
+ */
 function loginOf({ login, open }: Session): SessionLogin {
   if (open !== undefined) throw DqliteError.of('alreadyOpen');
   return login;
 }
 
-/** An INTERRUPT without a query under way. A query under way looks for the INTERRUPT itself, and ends. */
+/**
+ * Acknowledges an INTERRUPT that arrives when no query is running. A running query detects the
+ * INTERRUPT itself and stops.
+ */
 export function interrupt(session: Session, _request: RequestOf<'interrupt'>): undefined {
   session.reply({ kind: 'empty', unused: 0n });
 }
@@ -52,7 +60,8 @@ export function connect(session: Session, request: RequestOf<'connect'>): undefi
 
 export function* open(session: Session, { filename, flags }: RequestOf<'open'>): Steps {
   const { machine } = session.shared;
-  // Only the leader knows whether a database exists that this server does not have.
+  // If this server does not have the database, it cannot serve follower reads, because only the
+  // leader knows whether the database exists.
   const mayFollow = machine.follows && machine.replicas.has(filename);
   const follows = mayFollow && (flags & openFlag.readsAnywhere) !== 0n;
   if (!follows && !session.ready) yield* session.untilReady();

@@ -12,30 +12,38 @@ import type { Steps } from '../waiting/task.ts';
 import { waitFor } from '../waiting/waits.ts';
 import { newDigest } from './new-digest.ts';
 
-/** Longest body that fits into the header of a message. */
+/** The largest body size that a message header can express. */
 const maxBodyBytes = 0xffff_ffff * wordBytes;
 
 /**
- * A copy rests as soon as it owes a rest of this length, the shortest that a timer knows. A thread that always works gets no processor at once when
- * others want one, too, and then all requests wait.
+ * A dump sleeps between chunks of work because, when CPUs are contended, the OS is slow to schedule
+ * a thread that never sleeps, which would delay all requests. This is the shortest such sleep, and
+ * equals the timer resolution. Shorter sleeps are put off until they add up to it.
  */
 const shortestRestMs = 1;
 
-/** The server counts as busy for this time after a request of another client. */
+/**
+ * A dump considers the server busy, and therefore sleeps longer, for this long after a request from
+ * another client.
+ */
 const busyForMs = 20;
 
-/** The rest takes so many times as long as the work before it. */
+/**
+ * How long a dump sleeps, as a multiple of the time that it has just spent working. The factor
+ * depends on whether the server is busy with other clients.
+ */
 const restFactor = { busy: 4, idle: 1 } as const;
 
 /**
- * Sends the committed version of a database, as this server has it, as an SQLite file and an empty write-ahead log. The
- * version is pinned and sent as fast as the client reads it, without a copy in memory.
+ * Sends this server's committed version of a database as an SQLite file and an empty write-ahead
+ * log. The version is pinned and streamed as fast as the client reads it, without being copied in
+ * memory.
  */
 export function dump(session: Session, { filename }: RequestOf<'dump'>): Steps {
   return sendFiles(session, filename, undefined);
 }
 
-/** Like `dump`, with the digest of the pages behind the files. */
+/** Like `dump`, but appends a digest of the pages after the files. */
 export function* checkedDump(session: Session, { filename }: RequestOf<'checkedDump'>): Steps {
   const digest = yield* newDigest(session);
   yield* sendFiles(session, filename, digest);
@@ -48,7 +56,9 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
   const replica = machine.settings.isReserved(filename)
     ? undefined
     : machine.replicas.get(filename);
-  // A client has only opened such a database. DUMP sends an empty one then, as C servers do.
+  // `replicated` is false for a database that has been opened but never written to. A plain DUMP
+  // sends it as an empty database, as C dqlite does, whereas a dump with a digest reports it as not
+  // found.
   const isMissing = replica?.replicated === false && digest !== undefined;
   if (replica === undefined || isMissing) throw DqliteError.of('databaseNotFound');
   const image = replica.database.pinCommitted();
@@ -56,7 +66,7 @@ function* sendFiles(session: Session, filename: string, digest: PagesDigest | un
     writeHead(session, filename, image, digest !== undefined);
     yield* sendPages(session, image, digest);
   } catch (error) {
-    // A failure cannot be sent in the middle of a message: the connection closes.
+    // An error cannot be sent in the middle of a message, so close the connection instead.
     if (error instanceof DqliteError) session.end();
     else throw error;
   } finally {
@@ -70,7 +80,7 @@ function* sendPages(session: Session, image: Image, digest: PagesDigest | undefi
   let usedMs = 0;
   let servedMs = times.phases.running;
   let busyUntil = 0;
-  // New memory for each slice would make V8 collect garbage again and again.
+  // Reuse the buffer, since allocating one per slice would trigger frequent garbage collections.
   let sent: Buffer | undefined;
   for (let first = 1; first <= image.pageCount; ) {
     const beganAt = clock.now();
@@ -113,7 +123,7 @@ function walName(name: string): string {
   return `${name}-wal`;
 }
 
-/** A name and a size. */
+/** Returns the encoded size of a file's name and length. */
 function sizeOfEntry(name: string): number {
   return padded(name.length + 1) + wordBytes;
 }

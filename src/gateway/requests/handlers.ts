@@ -41,12 +41,12 @@ import { changeSetting, settings } from './settings.ts';
 import { finalize, prepare } from './statements.ts';
 
 /**
- * Answers one kind of request: writes the response, or throws the DqliteError that the client is told. A handler that may
- * have to wait is a generator (see Steps).
+ * Handles one kind of request by writing the response, or by throwing the DqliteError to send to
+ * the client. A handler that may have to wait is a generator (see `Steps`).
  */
 type Handler<R> = (session: Session, request: R) => Steps | undefined;
 
-/** One handler for each kind of request. A missing one does not compile. */
+/** The handler for each kind of request. Omitting one is a compile error. */
 const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   accept,
   leader,
@@ -90,7 +90,10 @@ const handlers: { readonly [K in Request['kind']]: Handler<RequestOf<K>> } = {
   weight,
 };
 
-/** For requests that any other server answers from its own databases, whether it leads or not. */
+/**
+ * Wraps a handler so that a witness rejects the request. Any other server can serve it from its
+ * local databases, whether or not it is the leader.
+ */
 function unlessWitness<R>(handler: Handler<R>): Handler<R> {
   return (session, request) => {
     const { isWitness } = session.shared.consensus.latest;
@@ -107,7 +110,10 @@ export function handle(session: Session, request: Request): Steps | undefined {
   return handler(session, request);
 }
 
-/** The requests that compile or run SQL. All others need little memory, or belong to operators and servers. */
+/**
+ * The requests that compile or run SQL. All others either need little memory or come from operators
+ * and other servers.
+ */
 const sqlRequests: ReadonlySet<Request['kind']> = new Set([
   'exec',
   'execSql',
@@ -119,7 +125,11 @@ const sqlRequests: ReadonlySet<Request['kind']> = new Set([
   'script',
 ] as const);
 
-/** A transaction that has begun is never held back, because its end frees memory and locks. */
+/**
+ * Returns true for an SQL request outside a transaction, which may be delayed when memory is short.
+ * A request in an open transaction is never delayed, because finishing the transaction frees memory
+ * and locks.
+ */
 function beginsWork({ open }: Session, { kind }: Request): boolean {
   return sqlRequests.has(kind) && open?.transaction.state.kind === 'none';
 }

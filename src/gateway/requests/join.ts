@@ -10,7 +10,10 @@ import type { Steps } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
 import { change, mustLead } from './cluster.ts';
 
-/** Makes the server that asks a member. A member that has come back at another address gets this address in the configuration. */
+/**
+ * Adds the requesting server to the cluster. If it is already a member and has come back at a new
+ * address, updates its address in the configuration.
+ */
 export function* join(session: Session, { id, address }: RequestOf<'join'>): Steps {
   mustLead(session);
   const { cluster, consensus } = session.shared;
@@ -36,8 +39,10 @@ export function* join(session: Session, { id, address }: RequestOf<'join'>): Ste
 }
 
 /**
- * Decides how the server `self` becomes a member. Other servers are asked who they are, because an address may have a new owner.
- * @throws DqliteError when this cannot be or when it is too early
+ * Chooses the configuration change that makes the joining server, `self`, a member. Because an
+ * address may have been reassigned to a different server, this first asks the servers at the
+ * addresses involved to identify themselves.
+ * @throws DqliteError if the server cannot join, either now or at all
  */
 async function changeFor(
   self: Pick<Server, 'id' | 'address'>,
@@ -53,7 +58,8 @@ async function changeFor(
   ]);
   if (here === 'stalled' || here?.id !== id) throw DqliteError.of('duplicateServerAddress');
   if (known !== undefined) {
-    // Two servers run with copies of one data directory. They must not vote as one.
+    // Do not accept the new address while a process may still be running at the old one. Two
+    // servers on copies of the same data directory must not vote under the same id.
     if (there === 'stalled') {
       throw DqliteError.of(
         'duplicateServerId',
@@ -67,7 +73,9 @@ async function changeFor(
   }
   const knowsExtensions = (here.formats ?? 0) >= knownFormats;
   if (former === undefined) return { kind: 'add', id, address, knowsExtensions };
-  // The former owner of the address has lost its data, or it has moved and is about to say so.
+  // Another member, `former`, is registered at the joining server's address. Either it has lost its
+  // data and the joining server replaces it, or it has moved to a new address without announcing
+  // that yet. If it is still connected, it has moved.
   if (await cluster.isConnected(former.id)) {
     const owner = `server ${former.id} had it, and still runs elsewhere`;
     throw DqliteError.of('duplicateServerAddress', owner);

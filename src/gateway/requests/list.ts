@@ -8,10 +8,10 @@ import { waitForTurn } from '../waiting/waits.ts';
 
 const formatWithTables = 2n;
 
-/** Other sessions run after this time. */
+/** How long the listing runs before it yields to other sessions. */
 const timeSliceMs = 2;
 
-/** Lists the databases with committed content. */
+/** Lists the databases that have committed data. */
 export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
   const { clock, machine } = session.shared;
   const { rights } = session.identity;

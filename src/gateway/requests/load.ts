@@ -13,7 +13,10 @@ import type { Steps } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
 import { newDigest } from './new-digest.ts';
 
-/** Takes pages of an SQLite file. With the last one, the file replaces the content of the open database. */
+/**
+ * Receives pages of an SQLite file. Once the last page arrives, the file replaces the contents of
+ * the open database.
+ */
 export function* load(session: Session, request: RequestOf<'load'>): Steps {
   const { check, database, first, pageCount, pages } = request;
   const digest = first === 1 && check !== undefined ? yield* newDigest(session) : undefined;

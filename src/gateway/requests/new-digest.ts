@@ -5,7 +5,7 @@ import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
 
-/** Begins a digest of pages. Waits until the library is loaded. */
+/** Creates a page digest, waiting for the hashing library to load if necessary. */
 export function* newDigest(session: Session): Steps<PagesDigest> {
   let digest: PagesDigest | undefined;
   const loaded = loadHashing().then((hashing) => {

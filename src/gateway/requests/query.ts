@@ -8,7 +8,7 @@ import type { Session } from '../sessions/session.ts';
 import { cacheKey } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
-/** The answer of a statement without columns. */
+/** The response for a statement that has no columns. */
 const noRows = {
   rows: { kind: 'rows', batch: { columns: [], rows: [], done: true } },
   describedRows: { kind: 'describedRows', batch: { columns: [], rows: [], done: true } },
@@ -16,7 +16,7 @@ const noRows = {
 
 type Query = RequestOf<'query'> | RequestOf<'querySql'>;
 
-/** Runs a prepared statement, or a text with one statement, and answers with its rows. */
+/** Runs a prepared statement or a single SQL statement, and responds with its rows. */
 export function query(session: Session, request: Query): Steps | undefined {
   if (!session.ready) return queryInSteps(session, request, undefined);
   const open = session.database(request.database);
@@ -45,7 +45,7 @@ function* queryInSteps(session: Session, request: Query, begun: BegunRead | unde
   else session.reply(open.format === 'described' ? noRows.describedRows : noRows.rows);
 }
 
-/** Runs the query as a statement of the session's own connection. */
+/** Runs the query on the session's own connection. */
 function* queryOwn(
   { executor, statements }: OpenDatabase,
   request: Query,
@@ -64,7 +64,7 @@ function* queryOwn(
   }
 }
 
-/** The text of the query as a key of the caches of compiled statements. Undefined: none keeps it. */
+/** Returns the query's key in the statement caches, or undefined if it cannot be cached. */
 function sharedTextOf(
   { shared }: Session,
   { statements }: OpenDatabase,

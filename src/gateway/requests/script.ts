@@ -7,12 +7,16 @@ import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 import { sliceMs } from './execute.ts';
 
-/** The client gets an answer after this time. So its own time limit is one for each statement, and not for all of them. */
+/**
+ * Once a script (a request with many statements) has run for this long, the server stops and
+ * responds with how far it got. The client's timeout thus applies to each statement rather than to
+ * the whole script.
+ */
 const answerAfterMs = 500;
 
 /**
- * Runs the statements of a text in order, each in a transaction of its own unless one is open. The answer says how far they have
- * come, also after a failure.
+ * Runs the statements of a script in order, each in its own transaction unless one is open. The
+ * response reports how far the script got, even after a failure.
  */
 export function* script(session: Session, { database, sql }: RequestOf<'script'>): Steps {
   let taken = 0;
@@ -26,20 +30,24 @@ export function* script(session: Session, { database, sql }: RequestOf<'script'>
     while (!isBlankFrom(sql, taken) && clock.now() < answerAt) {
       taken = yield* open.executor.runNext(sql, taken, new ParameterCursor(noParameters), finalize);
       session.replies.ranBytes = taken;
-      // The answer says that the statements up to here have run.
+      // Normally, once a request has proposed a transaction to Raft, a failure is reported as
+      // "outcome unknown". A script's response lists the statements so far as executed, though, so
+      // their proposals must not affect how a later statement's failure is reported.
       open.commits.hasProposed = false;
       if (clock.now() < pauseAt) continue;
       yield* session.letOthersRun('notLeader');
       pauseAt = clock.now() + sliceMs;
     }
   } catch (error) {
-    // The client would go on behind statements that are lost now.
+    // If leadership was lost before the script's earlier statements were committed, report an
+    // unknown outcome. Otherwise the client would assume that they had succeeded and resume after
+    // them.
     const mayBeLost = taken > 0 && open.lost && !open.conditions.committed;
     throw mayBeLost ? DqliteError.of('leadershipLost') : error;
   }
   if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
   session.replies.ranBytes = undefined;
-  // What is left may be a comment.
+  // Count trailing whitespace and comments as executed.
   if (isBlankFrom(sql, taken)) taken = sql.length;
   session.reply({ kind: 'scriptRan', taken, code: 0, message: '' });
 }

@@ -9,7 +9,7 @@ import type { RequestOf } from '../../protocol/requests.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Steps } from '../waiting/task.ts';
 
-/** Tells the settings of a database, with every change that was acknowledged before. */
+/** Responds with a database's settings, reflecting every change acknowledged before the request. */
 export function* settings(session: Session, { filename, format }: RequestOf<'settings'>): Steps {
   if (format !== 0n) throw DqliteError.of('badFormatVersion');
   yield* untilProvenLeader(session);
@@ -17,7 +17,10 @@ export function* settings(session: Session, { filename, format }: RequestOf<'set
   tell(session, filename);
 }
 
-/** Changes one setting of a database, and tells all of them when the change is committed. */
+/**
+ * Changes one setting of a database, and responds with all its settings once the change is
+ * committed.
+ */
 export function* changeSetting(session: Session, request: RequestOf<'changeSetting'>): Steps {
   const { filename, format, name, value } = request;
   const { machine } = session.shared;

@@ -6,7 +6,7 @@ import type { Compiled } from '../sessions/session-statements.ts';
 import { cacheKey } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
-/** Compiles a statement and keeps it for the client. */
+/** Compiles a statement and stores it in the client's session. */
 export function* prepare(session: Session, request: RequestOf<'prepare'>): Steps {
   if (!session.ready) yield* session.untilReady();
   const open = session.database(request.database);
@@ -24,7 +24,7 @@ export function* prepare(session: Session, request: RequestOf<'prepare'>): Steps
   const sharedText = sharedTextOf(request.sql, compiled, maxCachedTextBytes);
   const statement = open.statements.prepared.add(compiled.statement, memoryBytes, sharedText);
   session.updateMemory();
-  // The schema may come from a transaction that is not committed yet.
+  // Wait if necessary, because the response may reveal a schema change that is not committed yet.
   if (!open.conditions.mayAnswer) yield* open.conditions.untilMet();
   const reply = { database: 0, statement, parameterCount };
   if (request.schema === 0) session.reply({ kind: 'statement', ...reply });
@@ -36,7 +36,10 @@ export function finalize(session: Session, request: RequestOf<'finalize'>): unde
   session.reply({ kind: 'empty', unused: 0n });
 }
 
-/** The text by which a read connection may run the statement. Undefined: no read connection may. */
+/**
+ * Returns the statement's cache key for shared read connections, or undefined if it must run on the
+ * session's own connection.
+ */
 function sharedTextOf(sql: Uint8Array, compiled: Compiled, maxBytes: number): string | undefined {
   if (!isPlainRead(compiled.statement)) return undefined;
   const text = cacheKey(sql.subarray(0, compiled.tail), maxBytes);

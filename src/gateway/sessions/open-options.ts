@@ -3,20 +3,25 @@ import type { Requester } from '../execution/context.ts';
 import type { Freshness } from '../ports/freshness.ts';
 import type { RequestTrace } from './request-trace.ts';
 
-/** How a session opens a database. */
 export interface OpenOptions {
   readonly name: string;
-  /** How rows are written. */
+  /** The encoding of result rows. */
   readonly format: RowFormat;
-  /** See `Connection.readOnlyFor`. */
+  /**
+   * The client's name if it may only read this database, or undefined if it may write. See
+   * `Connection.readOnlyFor`.
+   */
   readonly readOnlyFor: string | undefined;
-  /** Whose long statements count together: see LongStatement. */
+  /**
+   * Identifies the client, so that the SQL threads can be shared fairly among clients. See
+   * `LongStatement`.
+   */
   readonly client: string;
-  /** Tells whether the client has given up the statement that runs now. */
+  /** Returns true if the client has cancelled the running statement. */
   readonly cancelled: () => boolean;
-  /** This server follows, and the session only reads. */
+  /** True for a read-only session on a follower. */
   readonly follows: boolean;
-  /** How new the data must be that the client reads on a server that follows. */
+  /** Returns the client's freshness requirement for follower reads. */
   readonly accepted: () => Freshness;
   readonly requester: Requester;
   readonly trace: RequestTrace | undefined;

@@ -11,8 +11,8 @@ import type { RequestTrace } from './request-trace.ts';
 import type { Shared } from './shared.ts';
 
 /**
- * Counts the requests for SQL of one session and their times, reports the slow ones, and every request to the trace if there is
- * one. A fast request costs one look at the clock.
+ * Counts and times a session's SQL requests, reports the slow ones, and passes every request to the
+ * trace if tracing is on. A fast request costs a single clock read.
  */
 export class RequestWatch {
   readonly #shared: Shared;
@@ -28,14 +28,14 @@ export class RequestWatch {
     this.#phases = phases;
   }
 
-  /** A request has arrived and is not decoded yet. */
+  /** Called when a request has arrived, before it is decoded. */
   arrive(): void {
     this.#phases.arrived();
     this.#trace?.arrives();
     this.#request = undefined;
   }
 
-  /** The request begins. */
+  /** Called when a decoded request starts. */
   begin(request: Request, open: OpenDatabase | undefined): void {
     this.#trace?.begins(request, open);
     this.#request = isSql(request) ? request : undefined;
@@ -43,13 +43,16 @@ export class RequestWatch {
     this.#waitingSince = undefined;
   }
 
-  /** The request has to wait. */
+  /** Called when the request could not complete synchronously. */
   wait(): void {
     if (this.#request === undefined) return;
     this.#waitingSince = this.#open?.running.beganAt ?? this.#shared.clock.now();
   }
 
-  /** The request for SQL that waits now, without its client and what it waits for. */
+  /**
+   * The SQL request that is currently waiting. The caller adds the client's details and the reason
+   * for the wait.
+   */
   get statement(): Omit<RunningStatement, 'id' | 'client' | 'waitsFor'> | undefined {
     const request = this.#request;
     const open = this.#open;
@@ -64,7 +67,10 @@ export class RequestWatch {
     };
   }
 
-  /** The request is answered. `present`: the database that the session has open now. */
+  /**
+   * Called when the response is complete. `present` is the database that the session has open at
+   * that point.
+   */
   end(present: OpenDatabase | undefined, failed: boolean): void {
     this.#trace?.answered(present);
     const request = this.#request;
@@ -79,7 +85,7 @@ export class RequestWatch {
     const endedAt = clock.now();
     const durationMs = endedAt - startedAt;
     count(times, open, durationMs);
-    // Most requests are short reads, which do not wait. For them this is all.
+    // Most requests are short reads that never wait, and need no further accounting.
     if (!waited) times.addRunning(durationMs);
     const isSlow = limits.slowStatementMs > 0 && durationMs >= limits.slowStatementMs;
     if (!waited && !isSlow) return;
@@ -90,7 +96,10 @@ export class RequestWatch {
     if (isSlow) this.#report(request, open, durationMs, phases, present === open, failed);
   }
 
-  /** @param isOpen the session still has the database open */
+  /**
+   * Reports a slow request.
+   * @param isOpen whether the session still has the database open
+   */
   #report(
     request: SqlRequest,
     open: OpenDatabase,

@@ -5,7 +5,7 @@ import type { Steps, Task } from '../waiting/task.ts';
 import { waitForPromise } from '../waiting/waits.ts';
 import type { Shared } from './shared.ts';
 
-/** The identity of a session's client, and its login. */
+/** Holds the identity of a session's client, and handles logins. */
 export class SessionLogin {
   readonly #shared: Pick<Shared, 'logIn' | 'onAudit'>;
   readonly #output: Pick<Output, 'client'>;
@@ -25,19 +25,26 @@ export class SessionLogin {
     return this.#identity;
   }
 
-  /** A user, or a host when the client has not said who it is: see `LongStatement.client`. */
+  /**
+   * The user name, or the client's host if it has not authenticated. This is the key for sharing
+   * SQL threads fairly among clients (see `LongStatement.client`).
+   */
   get userOrHost(): string {
     const { name, proof } = this.#identity;
     return proof === 'nothing' ? this.#output.client.replace(/:\d+$/, '') : name;
   }
 
-  /** The client is another server, and sends the requests of this user from now on. */
+  /**
+   * Switches the session's identity to `user`. The session's client is another server, which will
+   * send its subsequent requests on behalf of that user.
+   */
   actFor(user: Identity): void {
     this.#identity = user;
   }
 
   /**
-   * The client is this user from now on. A client that may do everything stays who it is, unless it shows a token.
+   * Authenticates the client and switches to its new identity. If the client is already
+   * unrestricted, a login with a user name and password is ignored, but a token is still checked.
    * @throws DqliteError `wrongLogin`, `wrongToken`, `tooManyLogins`
    */
   *logIn(login: Login, task: Task): Steps {
@@ -50,7 +57,7 @@ export class SessionLogin {
     yield* task.pause((waiter) => waitForPromise(checked, waiter), undefined);
   }
 
-  /** Tells the auditor of this client. */
+  /** Records an audit event for this client. */
   audit(event: AuditEvent['event'], details: AuditEvent['details']): void {
     const { name, proof } = this.#identity;
     this.#shared.onAudit?.({ event, name, proof, client: this.#output.client, details });

@@ -3,7 +3,11 @@ import { isOnlyCompiled } from '../../sql/connection-settings.ts';
 import type { Connection, Counts, Settings } from '../../sql/engine.ts';
 import type { OpenDatabase } from './open-database.ts';
 
-/** What a session holds that another one would lack, as `ran` and `locatedFailure` tell it. */
+/**
+ * Returns the `inTransaction` and `bound` flags of the `ran` and `locatedFailure` responses. They
+ * tell the client whether it would lose any state by switching to another session: an open
+ * transaction, or connection state such as settings and temporary tables.
+ */
 export function stateOf(open: OpenDatabase | undefined) {
   if (open === undefined) return { inTransaction: 0, bound: 0 };
   const { customized, settings } = open.connection;
@@ -11,13 +15,16 @@ export function stateOf(open: OpenDatabase | undefined) {
   return { inTransaction: open.transaction.needsEnd ? 1 : 0, bound: isBound ? 1 : 0 };
 }
 
-/** What a client with the flag `toldState` knows of its session. */
+/**
+ * The session state last reported to a client. It is kept for clients that asked for such reports
+ * by setting the `toldState` flag when they opened the database.
+ */
 export class ToldState {
   counts: Counts = { changes: 0n, totalChanges: 0n, lastInsertRowid: 0n };
   #settings: Settings | undefined;
   #hasTemporary = false;
 
-  /** The message that brings the client up to date. Undefined: nothing has changed. */
+  /** Returns the message that brings the client up to date, or undefined if nothing has changed. */
   update(connection: Connection, counts: Counts): ResponseOf<'sessionState'> | undefined {
     const { hasTemporary, settings } = connection;
     const { changes, lastInsertRowid, totalChanges } = counts;

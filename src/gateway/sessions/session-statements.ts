@@ -9,14 +9,17 @@ import type { StatementCaches } from '../statements/statement-cache.ts';
 import { StatementCache } from '../statements/statement-cache.ts';
 import type { Steps } from '../waiting/task.ts';
 
-/** A text that had a statement. */
+/** The result of compiling SQL text that was not empty, so that `statement` is always set. */
 export type Compiled = Prepared & { readonly statement: Statement };
 
-/** Turns the texts and numbers in a client's requests into compiled statements, and keeps those that will be needed again. */
+/**
+ * Resolves the SQL and statement ids in a client's requests to compiled statements, and caches
+ * those that will be reused.
+ */
 export class SessionStatements {
   /** Statements that the client has prepared. */
   readonly prepared: PreparedStatements;
-  /** Statements that the client runs by their text. */
+  /** Cached statements that the client sent as SQL text. */
   readonly texts: StatementCache;
   readonly #executor: Executor;
   readonly #connection: Connection;
@@ -33,25 +36,36 @@ export class SessionStatements {
     this.texts = new StatementCache(caches);
   }
 
-  /** A statement that the client has prepared. @throws DqliteError `noStatement`, or SQLite's error */
+  /**
+   * Looks up a statement that the client has prepared.
+   * @throws DqliteError `noStatement`, or SQLite's error
+   */
   byId(id: number): Statement {
     const statement = this.prepared.get(id);
     if (!(statement instanceof RemoteStatement)) return statement;
     if (this.#executor.compilesElsewhere(statement.sql, 0)) return statement;
-    // The statement was prepared while the transaction of this session was on a thread.
+    // The statement was prepared while the session's transaction was on an SQL thread, so it has
+    // not been compiled on the main thread. The transaction has left that thread, so compile the
+    // statement now.
     const compiled = this.#connection.prepareBriefly(statement.sql)?.statement;
     if (compiled !== undefined) this.prepared.replace(id, compiled);
     return compiled ?? statement;
   }
 
-  /** Compiles the first statement of a text. @throws DqliteError `emptyStatement`, or SQLite's error */
+  /**
+   * Compiles the first statement in `sql`.
+   * @throws DqliteError `emptyStatement`, or SQLite's error
+   */
   *compileFirst(sql: Uint8Array, purpose: Purpose): Steps<Compiled> {
     const { statement, tail } = yield* this.#executor.compile(sql, 0, purpose);
     if (statement === undefined) throw DqliteError.of('emptyStatement');
     return { statement, tail };
   }
 
-  /** Compiles a text that has exactly one statement. @throws DqliteError `emptyStatement`, `statementTail`, or SQLite's error */
+  /**
+   * Compiles `sql`, which must contain exactly one statement.
+   * @throws DqliteError `emptyStatement`, `statementTail`, or SQLite's error
+   */
   *compileOnly(sql: Uint8Array, purpose: Purpose): Steps<Compiled> {
     const compiled = yield* this.compileFirst(sql, purpose);
     if (!this.#hasStatement(sql, compiled.tail)) return compiled;
@@ -59,12 +73,15 @@ export class SessionStatements {
     throw DqliteError.of('statementTail');
   }
 
-  /** Forgets the kept statements. Closing the SQL connection frees them. */
+  /** Drops the cached statements. They are freed when the SQL connection closes. */
   close(): void {
     this.texts.close();
   }
 
-  /** The text has more than blanks and comments from `offset` on. A statement that does not compile counts, too. */
+  /**
+   * Returns true if there is anything but whitespace and comments from `offset` onward, even a
+   * statement that fails to compile.
+   */
   #hasStatement(sql: Uint8Array, offset: number): boolean {
     if (offset >= sql.length || isBlankFrom(sql, offset)) return false;
     if (this.#executor.compilesElsewhere(sql, offset)) return true;

@@ -25,7 +25,6 @@ import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenOptions } from './open-options.ts';
 import { SharedDatabase } from './shared-database.ts';
 
-/** The dependencies of `Shared`. */
 export interface SharedDependencies {
   readonly machine: SqlStateMachine;
   readonly consensus: Consensus;
@@ -35,37 +34,49 @@ export interface SharedDependencies {
   readonly cluster: ClusterView;
   readonly engine: EngineInUse;
   readonly clientMemory: ClientMemory;
-  /** Undefined: the main thread runs all statements to their end. */
+  /** If undefined, every statement runs to completion on the main thread. */
   readonly sqlThreads?: SqlThreads | undefined;
   /** Called for a statement that took longer than `limits.slowStatementMs`. */
   readonly onSlowStatement: (statement: SlowStatement) => void;
-  /** Called for a table that was dropped without the actions of foreign keys, because a tool rebuilds it. */
+  /**
+   * Called when a table is dropped without running foreign key actions, because a migration tool is
+   * rebuilding it.
+   */
   readonly onTableRebuilt?: (database: string, table: string) => void;
   /**
-   * Called before a session is discarded because of a bug. Without this function the bug ends the
-   * process like any other, so that no test can overlook it.
+   * Called before a session is discarded because of a bug. If this callback is omitted, the bug
+   * terminates the process, so that no test can miss it.
    */
   readonly onSessionBug?: (bug: SessionBug, database: string | undefined) => void;
   readonly onAudit?: (event: AuditEvent) => void;
-  /** The identity of a user for whom another server speaks. Without this function it may do everything. */
+  /**
+   * Returns the identity of a user on whose behalf another server is acting. If omitted, such users
+   * are unrestricted.
+   */
   readonly identify?: (user: string) => Identity;
-  /** The same for the holder of a token. Without this function it is refused. */
+  /**
+   * Returns the identity of a token holder on whose behalf another server is acting. If omitted,
+   * token holders are rejected.
+   */
   readonly identifyGrant?: (grant: Grant) => Identity;
   /**
-   * Checks a password or a token. Rejects with `wrongLogin`, `wrongToken` or `tooManyLogins`. Undefined: this server asks for neither.
-   * Without this function there are no users.
-   * @param client the address of the client
+   * Verifies a password or token. Rejects with `wrongLogin`, `wrongToken` or `tooManyLogins`, and
+   * resolves to undefined if this server requires neither. If omitted, there are no users.
+   * @param client the client's address
    */
   readonly logIn?: (login: Login, client: string) => Promise<Identity | undefined>;
 }
 
-/** This server as LEADER, CLUSTER and DESCRIBE show it. */
+/**
+ * The details of this server that are reported in response to LEADER, CLUSTER and DESCRIBE
+ * requests.
+ */
 export interface ServerDescription {
   readonly id: ServerId;
   readonly failureDomain: bigint;
 }
 
-/** What all sessions of this server share. */
+/** The state shared by all sessions on this server. */
 export class Shared {
   readonly machine: SqlStateMachine;
   readonly consensus: Consensus;
@@ -83,7 +94,10 @@ export class Shared {
   readonly identify: (user: string) => Identity;
   readonly identifyGrant: SharedDependencies['identifyGrant'];
   readonly logIn: SharedDependencies['logIn'];
-  /** Clients set it with WEIGHT and read it with DESCRIBE. A restart forgets it. */
+  /**
+   * The server's weight, a number that clients set with the WEIGHT request and read with DESCRIBE.
+   * It is not persisted across restarts.
+   */
   weight = 0n;
   readonly leaderProof: LeaderProof;
   readonly followerReads: FollowerReads;
@@ -146,7 +160,10 @@ export class Shared {
     );
   }
 
-  /** What tells a session that its reads are new enough. */
+  /**
+   * Returns the check that a session uses to establish that its reads are fresh enough, on the
+   * leader or on a follower.
+   */
   proofFor(replica: Replica, { accepted, follows }: OpenOptions): ReadProof {
     const { followerReads: reads, machine } = this;
     return follows ? new FollowerProof({ accepted, machine, reads, replica }) : this.leaderProof;
@@ -161,7 +178,7 @@ export class Shared {
     return database;
   }
 
-  /** Counts the requests to one database. */
+  /** Returns the request counters of a database. */
   useOf(replica: Replica): DatabaseUse {
     return this.databaseOf(replica).use;
   }

@@ -4,28 +4,30 @@ import type { SessionLimits } from '../ports/limits.ts';
 import type { Task } from '../waiting/task.ts';
 import type { OpenDatabase } from './open-database.ts';
 
-/** The dependencies of `TransactionWatch`. */
 export interface TransactionWatchDependencies {
   readonly clock: Clock;
   readonly task: Task;
   readonly limits: Pick<SessionLimits, 'idleTransactionTimeoutMs'>;
-  /** Called with the database whose transaction was idle for too long. */
+  /** Called with the database whose transaction has been idle for too long. */
   readonly expire: (open: OpenDatabase) => void;
 }
 
-/** Ends the open transaction of a session when its client sends no requests for too long. */
+/** Aborts a session's open transaction if the client stays idle for too long. */
 export class TransactionWatch {
   readonly #deps: TransactionWatchDependencies;
-  /** Runs on when requests arrive: starting a timer for each request would cost more. */
+  /**
+   * The idle timer. It is not restarted for each request, which would be expensive. Instead, when
+   * it fires, it checks how long the client has really been idle.
+   */
   #timer: Timer | undefined;
-  /** When the last request of the transaction was answered. */
+  /** When the transaction's last request completed. */
   #idleSince = 0 as Instant;
 
   constructor(deps: TransactionWatchDependencies) {
     this.#deps = deps;
   }
 
-  /** A request was answered. */
+  /** Called after each response to reset the idle time. */
   answered(open: OpenDatabase): void {
     if (!open.transaction.isOpen) return;
     const { clock, limits } = this.#deps;
@@ -33,12 +35,12 @@ export class TransactionWatch {
     if (this.#timer === undefined) this.#check(open, limits.idleTransactionTimeoutMs);
   }
 
-  /** The time since the last request of the open transaction was answered. */
+  /** The time since the open transaction's last request completed. */
   get idleMs(): number {
     return this.#deps.clock.now() - this.#idleSince;
   }
 
-  /** The session has closed its database. */
+  /** Stops the timer when the session closes its database. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -49,7 +51,7 @@ export class TransactionWatch {
     if (afterMs === 0) return;
     this.#timer = clock.after(afterMs, () => {
       this.#timer = undefined;
-      // An operator may have changed the limit meanwhile.
+      // Reread the timeout, because an operator may have changed it since the timer was set.
       const { idleTransactionTimeoutMs: timeoutMs } = limits;
       if (!open.transaction.isOpen || timeoutMs === 0) return;
       const leftMs = task.busy ? timeoutMs : this.#idleSince + timeoutMs - clock.now();

@@ -1,15 +1,22 @@
 import type { Instant } from '../../base/ids.ts';
 
-/** The part of its time that the main thread can always give to statements that move in the end. */
+/**
+ * The fraction of the main thread's time that may be wasted on statements that exceed their time
+ * budget and then have to restart on an SQL thread.
+ */
 const share = 1 / 4;
 
 /**
- * How long a statement may use the main thread before it moves to an SQL thread. When many long statements come at once, each gets less
- * than the one before: together they would hold up everybody.
+ * Determines a statement's time budget: how long it may run on the main thread before it moves to
+ * an SQL thread. During a burst of long statements, the budget shrinks each time one of them moves.
+ * Otherwise each would use the full budget, and together they would stall every other client.
  */
 export class MainThreadBudget {
   readonly #budgetMs: number;
-  /** The time of the main thread that statements have used lately before they moved. */
+  /**
+   * The time that the main thread has recently wasted on statements that then moved to an SQL
+   * thread.
+   */
   #lostMs = 0;
   #countedAt: Instant | undefined;
 
@@ -17,7 +24,7 @@ export class MainThreadBudget {
     this.#budgetMs = budgetMs;
   }
 
-  /** For a statement that begins now. */
+  /** Returns the budget for a statement that starts at `now`. */
   at(now: Instant): number {
     if (this.#lostMs === 0) return this.#budgetMs;
     this.#lostMs = Math.max(0, this.#lostMs - share * (now - (this.#countedAt ?? now)));
@@ -25,7 +32,10 @@ export class MainThreadBudget {
     return this.#budgetMs / (1 + this.#lostMs);
   }
 
-  /** A statement has used the main thread for this time, and moves. */
+  /**
+   * Records that a statement is moving to an SQL thread after running for `usedMs` on the main
+   * thread.
+   */
   moved(usedMs: number, now: Instant): void {
     this.at(now);
     this.#lostMs += usedMs;

@@ -1,11 +1,14 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { Statement } from '../../sql/engine.ts';
 
-/** The statements that one client has prepared. A new statement gets the lowest free id, as in C dqlite. */
+/**
+ * The statements that one client has prepared. A new statement gets the lowest free id, as in C
+ * dqlite.
+ */
 export class PreparedStatements {
   readonly #slots: (Slot | undefined)[] = [];
   readonly #limit: number;
-  /** All ids below this one are taken. */
+  /** All ids below this one are in use. */
   #lowestFree = 0;
   #memoryBytes = 0;
 
@@ -13,19 +16,19 @@ export class PreparedStatements {
     this.#limit = limit;
   }
 
-  /** The limit is reached. */
+  /** True if no more statements can be prepared. */
   get full(): boolean {
     return this.#lowestFree >= this.#limit;
   }
 
-  /** Memory of all statements together. */
+  /** The total memory used by the statements. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
 
   /**
-   * Adds a statement and returns its id. Check `full` before. `sharedText`: the text by which a read connection may run
-   * it.
+   * Adds a statement and returns its id. The caller must check `full` first. `sharedText` is the
+   * statement's cache key for shared read connections, if it may run on one.
    */
   add(statement: Statement, memoryBytes: number, sharedText: string | undefined): number {
     const id = this.#lowestFree;
@@ -36,7 +39,10 @@ export class PreparedStatements {
     return id;
   }
 
-  /** The statement is compiled again, and keeps its id. @throws DqliteError `noStatement` */
+  /**
+   * Replaces a statement with a recompiled one under the same id.
+   * @throws DqliteError `noStatement`
+   */
   replace(id: number, statement: Statement): void {
     const slot = this.#slot(id);
     const { memoryBytes } = statement;
@@ -50,7 +56,10 @@ export class PreparedStatements {
     return this.#slot(id).statement;
   }
 
-  /** The text by which a read connection may run the statement. Undefined: only the session's own connection may. */
+  /**
+   * Returns the statement's cache key for shared read connections, or undefined if it needs the
+   * session's own connection.
+   */
   sharedText(id: number): string | undefined {
     return this.#slots[id]?.sharedText;
   }

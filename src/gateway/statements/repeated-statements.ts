@@ -3,8 +3,9 @@ import type { KeptStatements } from '../../sql/thread/repetition.ts';
 import { cacheKey, StatementCache, type StatementCaches } from './statement-cache.ts';
 
 /**
- * The compiled statements with which one session repeats its concurrent transactions. The client's own statements cannot serve, because
- * the client may free them before the COMMIT. To compile a statement anew takes as long as to run it.
+ * Caches the statements that a session uses to replay its concurrent transactions, since compiling
+ * a statement takes as long as running it. The client's own statements cannot be reused, because
+ * the client may finalize them before the COMMIT.
  */
 export class RepeatedStatements implements KeptStatements {
   readonly #cache: StatementCache;
@@ -21,13 +22,14 @@ export class RepeatedStatements implements KeptStatements {
   }
 
   giveBack(statement: Statement): void {
-    // `reset` throws when the engine has failed. `clearBindings` would call into the failed engine.
+    // Call `reset` before `clearBindings`. If the engine has failed, `reset` detects that and
+    // throws, whereas `clearBindings` would call into the failed engine.
     statement.reset();
     if (statement.parameterCount > 0) statement.clearBindings();
     this.#cache.giveBack(cacheKey(statement.sql, this.#maxTextBytes), statement);
   }
 
-  /** Forgets the statements. Closing the SQL connection frees them. */
+  /** Drops the cached statements. They are freed when the SQL connection closes. */
   close(): void {
     this.#cache.close();
   }

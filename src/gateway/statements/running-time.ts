@@ -6,22 +6,26 @@ import type { MainThreadBudget } from './main-thread-budget.ts';
 
 const never = Number.POSITIVE_INFINITY as Instant;
 
-/** A statement moves after this time in any case. */
+/**
+ * A statement that exceeds its time budget on the main thread by this many milliseconds always
+ * moves to an SQL thread, even if it has done less than the minimum amount of work that is normally
+ * required (`minBudgetChecks`).
+ */
 const patienceMs = 50;
 
 /**
- * So much counts of the time between two calls of `mustStop`. When it was longer, the thread has probably waited for a processor. On a
- * busy host, short statements must not move.
+ * The maximum time counted against a statement's time budget between two calls to the progress
+ * handler (`mustStop`). A longer gap probably means that the thread was waiting for a CPU, and a
+ * busy host must not push short statements onto SQL threads.
  */
 const longestStepMs = 1;
 
-/** How often a running statement checks whether its client still wants it. */
+/** How often a running statement checks whether the client has cancelled it. */
 const checkIntervalMs = 20;
 
-/** The limits of running statements. */
 export type RunningLimits = Pick<SessionLimits, 'statementTimeoutMs' | 'minBudgetChecks'>;
 
-/** Measures how long the statements of one request run, and decides when a running statement is interrupted. */
+/** Times the statements of one request, and decides when to interrupt a running statement. */
 export class RunningTime {
   readonly #clock: Clock;
   readonly #limits: RunningLimits;
@@ -29,18 +33,18 @@ export class RunningTime {
   readonly #cancelled: () => boolean;
   #stopAt = never;
   #budgetMs = 0;
-  /** When the running statement has used up its budget. */
+  /** When the running statement's time budget on the main thread expires. */
   #budgetUntil = never;
   #calls = 0;
   #usedMs = 0;
   #overBudget = false;
   #timedOut = false;
-  /** When the running statement calls `#cancelled` next. */
+  /** When `#cancelled` is next due to be called. */
   #checkAt = never;
   #beganAt: Instant | undefined;
   #seenAt: Instant | undefined;
 
-  /** @param cancelled tells whether the client has given up the running statement */
+  /** @param cancelled returns true if the client has cancelled the running statement */
   constructor(
     clock: Clock,
     limits: RunningLimits,
@@ -53,34 +57,43 @@ export class RunningTime {
     this.#cancelled = cancelled;
   }
 
-  /** When the first statement of this request began to run. */
+  /** When the first statement of this request started running. */
   get beganAt(): Instant | undefined {
     return this.#beganAt;
   }
 
-  /** When a statement of this request last called `mustStop`, which SQLite does every thousand steps. */
+  /**
+   * The last time at which a statement of this request was known to be running: when it started, or
+   * when SQLite last called the progress handler (`mustStop`), which it does every thousand steps.
+   */
   get seenAt(): Instant | undefined {
     return this.#seenAt;
   }
 
-  /** The last statement was interrupted because it is too long for the main thread. */
+  /** True if the last statement was interrupted for running too long on the main thread. */
   get overBudget(): boolean {
     return this.#overBudget;
   }
 
-  /** A new request begins. */
+  /** Resets the state for a new request. */
   reset(): void {
     this.#beganAt = undefined;
     this.#timedOut = false;
   }
 
-  /** The error for the client: SQLite does not know why a statement was interrupted. */
+  /**
+   * Converts an "interrupted" error to `statementTimeout` if the timeout caused it. SQLite itself
+   * does not know why a statement was interrupted.
+   */
   explain(error: DqliteError): DqliteError {
     const isInterrupt = error.wire === errorTable.interrupted.wire;
     return isInterrupt && this.#timedOut ? DqliteError.of('statementTimeout') : error;
   }
 
-  /** A statement begins to run, or goes on after a pause. `canMove`: an SQL thread can run it, too. */
+  /**
+   * Starts timing a statement that is starting or resuming. `canMove` says whether an SQL thread
+   * could take it over.
+   */
   start(canMove = false): void {
     const now = this.#clock.now();
     if (canMove) this.#budgetMs = this.#budget.at(now);
@@ -95,20 +108,24 @@ export class RunningTime {
     this.#checkAt = (now + checkIntervalMs) as Instant;
   }
 
-  /** The statement has ended. */
+  /** Stops timing when the statement finishes. */
   stop(): void {
     this.#stopAt = never;
     this.#budgetUntil = never;
     this.#checkAt = never;
   }
 
-  /** SQLite asks this while a statement runs. True interrupts the statement. See `StopCheck`. */
+  /**
+   * The progress handler, which SQLite calls while a statement runs. Returning true interrupts the
+   * statement. See `StopCheck`.
+   */
   mustStop(beforeLongStep = false): boolean {
     const now = this.#clock.now();
     this.#usedMs += Math.min(now - (this.#seenAt ?? now), longestStepMs);
     this.#seenAt = now;
     this.#calls++;
-    // A statement that can move does so rather than block the main thread.
+    // If the next step may be long, move the statement to an SQL thread where possible, rather than
+    // block the main thread.
     const mustMove = beforeLongStep && this.#budgetUntil !== never;
     if (mustMove || now >= this.#budgetUntil) {
       const { minBudgetChecks } = this.#limits;

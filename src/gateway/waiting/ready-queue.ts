@@ -2,12 +2,16 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { DqliteError } from '../../base/errors.ts';
 import { PendingWait, type Wait, type Waiter } from '../../sql/waiter.ts';
 
-/** On full disks, a new leader gets this long to commit its first entry before requests are refused. */
+/**
+ * A new leader cannot serve requests until it has committed its first log entry. If too many voters
+ * are out of disk space, queued requests wait this long for that commit and then fail with
+ * `diskFull`.
+ */
 const stalledAfterMs = 3000;
 
 /**
- * Requests that reach a new leader too early: it may execute SQL only when it has applied everything that earlier leaders
- * committed.
+ * Queues requests that reach a new leader before it is ready. A leader may execute SQL only after
+ * it has applied everything that earlier leaders committed.
  */
 export class ReadyQueue {
   readonly #clock: Clock;
@@ -15,15 +19,18 @@ export class ReadyQueue {
   #waiting = new Set<PendingWait>();
   #timer: Timer | undefined;
 
-  /** @param areDisksFull whether too many voters are full to commit a write */
+  /**
+   * @param areDisksFull returns true if too many voters are out of disk space for a write to commit
+   */
   constructor(clock: Clock, areDisksFull: () => boolean) {
     this.#clock = clock;
     this.#areDisksFull = areDisksFull;
   }
 
   /**
-   * Resumes the waiter when this server may execute SQL. Fails it with `notLeader` when leadership is lost before, and with
-   * `diskFull` when the leader may be waiting for a voter that has no space to catch up.
+   * Resumes the waiter once this server may execute SQL. The wait fails with `notLeader` if
+   * leadership is lost first, or with `diskFull` if the leader appears to be blocked by a voter
+   * that lacks the disk space to catch up.
    */
   wait(waiter: Waiter): Wait {
     const wait = new PendingWait(waiter, 'the log of earlier leaders');
@@ -32,7 +39,7 @@ export class ReadyQueue {
     return wait;
   }
 
-  /** Call it after each transition. */
+  /** Must be called after every change in this server's Raft state. */
   changed(): void {
     if (this.#waiting.size === 0 || this.#timer !== undefined || !this.#areDisksFull()) return;
     this.#timer = this.#clock.after(stalledAfterMs, () => {

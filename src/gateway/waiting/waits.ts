@@ -9,14 +9,17 @@ export function waitForTurn(clock: Clock, waiter: Waiter): Wait {
   return wait;
 }
 
-/** Resumes the waiter after this time. */
+/** Resumes the waiter after `ms` milliseconds. */
 export function waitFor(clock: Clock, ms: number, waiter: Waiter): Wait {
   const wait = new PendingWait(waiter, undefined);
   clock.after(ms, () => wait.resume());
   return wait;
 }
 
-/** Resumes the waiter when `promise` resolves. Fails it when the promise rejects, which must be with a DqliteError. */
+/**
+ * Resumes the waiter when `promise` resolves, and fails it when `promise` rejects. The rejection
+ * must be a DqliteError.
+ */
 export function waitForPromise(
   promise: Promise<void>,
   waiter: Waiter,
@@ -33,7 +36,7 @@ export function waitForPromise(
   return wait;
 }
 
-/** A wait that fails with `error` after `timeoutMs`. 0: it has no time limit. */
+/** A wait that fails with `error` after `timeoutMs`. A timeout of 0 means no limit. */
 export class TimedWait implements Wait {
   readonly awaited: string;
   readonly #wait: PendingWait;
@@ -61,7 +64,7 @@ export class TimedWait implements Wait {
     this.#wait.cancel();
   }
 
-  /** The wait is over, for any reason. It may be called more than once. */
+  /** Called when the wait ends for any reason, possibly more than once. */
   protected ended(): void {
     this.#timer?.cancel();
   }

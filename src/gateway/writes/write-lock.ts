@@ -6,15 +6,19 @@ import { TimedWait } from '../waiting/waits.ts';
 
 /** The locks of one database. */
 export interface WriteLocks {
-  /** The session that holds the lock may make the next version of the database. */
+  /** Only the holder of this lock may create the next version of the database. */
   readonly lock: WriteLock;
-  /** Serializes optimistic long writes, which would conflict with each other. */
+  /**
+   * Serializes the long writes that run without the write lock, since they would otherwise conflict
+   * with each other.
+   */
   readonly longWrites: WriteLock;
 }
 
 /**
- * The write lock of one database. One session holds it; the others queue for it, first come, first served, each with a
- * time limit. Nobody gets it while too many transactions of the database wait to be committed.
+ * The write lock of one database. Waiting sessions form a FIFO queue, each with its own timeout.
+ * For backpressure, the lock is not granted while too many of the database's transactions are
+ * waiting to be committed.
  */
 export class WriteLock {
   readonly #replica: Pick<Replica, 'hasCapacity'>;
@@ -29,17 +33,19 @@ export class WriteLock {
     replica.onCapacity = () => this.#handOut();
   }
 
-  /** Sessions that wait for the lock. */
+  /** The number of sessions waiting for the lock. */
   get waiting(): number {
     return this.#queue.size;
   }
 
-  /** A session holds the lock. */
   get held(): boolean {
     return this.#held;
   }
 
-  /** No session holds the lock or waits for it, and the database has room for another transaction. */
+  /**
+   * True if the lock is neither held nor contended, and the database has room for another
+   * transaction.
+   */
   get isFree(): boolean {
     return !this.#held && this.#queue.size === 0 && this.#replica.hasCapacity;
   }
@@ -51,25 +57,35 @@ export class WriteLock {
     return true;
   }
 
-  /** Takes the free lock before all sessions that wait: SQLite has already given its own lock to this session. */
+  /**
+   * Takes this lock ahead of any queued sessions. It is for a caller that already holds SQLite's
+   * internal write lock, so that no other session could write anyway. This lock must not be held by
+   * anyone.
+   */
   seize(): void {
     assert(!this.#held, 'two sessions hold the write lock');
     this.#held = true;
   }
 
-  /** Queues for the lock. The waiter is resumed with the lock, or fails with `busy` after `timeoutMs` (0: never). */
+  /**
+   * Queues for the lock. The waiter resumes holding the lock, or fails with `busy` after
+   * `timeoutMs`. A timeout of 0 means no limit.
+   */
   wait(waiter: Waiter, timeoutMs: number): Wait {
     return new QueuedWriter(this.#queue, waiter, this.#clock, timeoutMs);
   }
 
-  /** Gives the lock back. The next session in the queue gets it at once. */
+  /** Releases the lock, granting it immediately to the next session in the queue. */
   release(): void {
     assert(this.#held, 'only the holder releases the lock');
     this.#held = false;
     this.#handOut();
   }
 
-  /** A loop, not recursion: a resumed session may release the lock before `resume` returns. */
+  /**
+   * Grants the lock to queued sessions. This loops instead of recursing, because a resumed session
+   * may release the lock before `resume` returns.
+   */
   #handOut(): void {
     if (this.#handingOut) return;
     this.#handingOut = true;

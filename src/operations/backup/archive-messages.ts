@@ -5,7 +5,7 @@ import type { ArchiveWriterDependencies } from '../../archive/writer-dependencie
 import type { Instant } from '../../base/ids.ts';
 import { service } from '../../threads/remote.ts';
 
-/** What the archive thread is started with. */
+/** The startup data of the archive thread. */
 export interface ArchiveThreadData {
   readonly place: ArchivePlace;
   /** The name of the cluster. */
@@ -15,23 +15,26 @@ export interface ArchiveThreadData {
   readonly intervalMs: number;
   readonly keepMs: number;
   readonly latencyMs: number;
-  /** The way to the log, which the Raft thread has. */
+  /** The port for reading the log from the Raft thread. */
   readonly log: MessagePort;
 }
 
-/** The questions that only the main thread can answer: it has the databases, and connections to the other servers. */
+/**
+ * The queries that only the main thread can answer, because it owns the databases and the
+ * connections to other servers.
+ */
 export type Questions = Pick<
   ArchiveWriterDependencies,
   'newestEntry' | 'membersKnowFormat' | 'digestDatabases'
 >;
 
-/** The main thread, for the archive thread. */
+/** The calls that the archive thread makes to the main thread. */
 interface MainThreadService extends Questions {
   progress(progress: ArchiveProgress): void;
   timeline(timeline: number, because: string, isAlarming: boolean): void;
 }
 
-/** The addresses of the services of both threads. */
+/** The services that the two threads expose to each other. */
 export const services = {
   mainThread: service<MainThreadService>('mainThread'),
   archive: service<{ stop(): Promise<void> }>('archive'),

@@ -10,11 +10,16 @@ import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../threads/channel.ts';
 import { type ArchiveThreadData, services } from './archive-messages.ts';
 
-/** Linux gives each thread a priority of its own: requests and Raft come first. */
+/**
+ * The thread's nice value. Linux priorities are per thread, so requests and Raft take precedence.
+ */
 const priority = 10;
 const progressMs = 500;
 
-/** The archive thread: compresses, encrypts and stores the log, beside everything that clients wait for. */
+/**
+ * Runs the archive thread, which compresses, encrypts and stores the log off the critical path of
+ * requests.
+ */
 async function run(port: MessagePort, data: ArchiveThreadData): Promise<void> {
   system.setThreadPriority(priority);
   const store = await openPlace(data.place);

@@ -6,12 +6,15 @@ import { pageBytes } from '../../protocol/commands.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Image } from '../../vfs/versions/image.ts';
 
-/** On average no more than this is read for digests: 2 GB in an hour. */
+/**
+ * Limits the average rate at which databases are read to compute their digests. 500 bytes per
+ * millisecond is about 2 GB per hour.
+ */
 const bytesPerMs = 500;
-/** Pages of one turn of the event loop: less than a millisecond. */
+/** The number of pages hashed per event loop iteration. This many take less than a millisecond. */
 const pagesPerTurn = 128;
 
-/** Takes digests of the databases in the memory of this server, for the archive. */
+/** Computes digests of this server's live databases, for the archive. */
 export class DatabaseDigests {
   readonly #machine: SqlStateMachine;
   readonly #clock: Clock;
@@ -26,7 +29,10 @@ export class DatabaseDigests {
     this.#lastAt = clock.now();
   }
 
-  /** Undefined: it is too early for so much data, or the databases cannot be read now. */
+  /**
+   * Returns undefined if the rate limit doesn't allow another digest yet, or if the databases
+   * cannot be read right now.
+   */
   async take(): Promise<ServerDigests | undefined> {
     const { appliedIndex, replicas, restoring, stopped } = this.#machine;
     if (restoring || stopped !== undefined || this.#signal.aborted) return undefined;
@@ -48,7 +54,10 @@ export class DatabaseDigests {
     }
   }
 
-  /** A chunk is valid until the next one. */
+  /**
+   * Yields the pages in chunks. The buffer is reused, so each chunk is valid only until the next
+   * one.
+   */
   async *#chunksOf(image: Image): AsyncGenerator<Uint8Array> {
     const chunk = Buffer.alloc(Math.min(pagesPerTurn, image.pageCount) * pageBytes);
     for (let first = 1; first <= image.pageCount; first += pagesPerTurn) {

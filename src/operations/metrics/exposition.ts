@@ -1,17 +1,17 @@
 import type { HistogramCounts } from '../../base/histogram.ts';
 
-/** The labels of one value. Prometheus takes any text. */
+/** The labels of one sample. Prometheus accepts any string as a label value. */
 export type Labels = { readonly [name: string]: string | number | bigint };
 
-/** One line of a metric. */
+/** One sample of a metric, which becomes one line of output. */
 export interface Value {
   readonly labels?: Labels;
   readonly value: number;
-  /** For histograms and summaries: the end of the name, such as `_sum`. */
+  /** The name suffix for histograms and summaries, such as `_sum`. */
   readonly suffix?: string;
 }
 
-/** A metric with its present values. */
+/** A metric with its current values. */
 export interface MetricValues {
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram' | 'summary';
@@ -19,10 +19,10 @@ export interface MetricValues {
   readonly values: readonly Value[];
 }
 
-/** The content type of the text format. */
+/** The content type of the Prometheus text format. */
 export const expositionType = 'text/plain; version=0.0.4; charset=utf-8';
 
-/** The text that Prometheus reads. A metric without values is left out. */
+/** Renders metrics in the Prometheus text format. Metrics without values are omitted. */
 export function exposition(metrics: readonly MetricValues[]): string {
   return metrics
     .filter(({ values }) => values.length > 0)
@@ -35,7 +35,7 @@ export function exposition(metrics: readonly MetricValues[]): string {
     .join('');
 }
 
-/** A histogram in seconds. */
+/** Converts a histogram in milliseconds to cumulative buckets in seconds. */
 export function histogramValues(
   { limitsMs, counts, sumMs }: HistogramCounts,
   labels: Labels = {},

@@ -1,6 +1,6 @@
 import { metrics } from './metrics.ts';
 
-/** The metrics as a table in Markdown, for docs/monitoring.md. */
+/** Renders the metrics as a Markdown table for docs/metrics.md. */
 export function describeMetrics(): string {
   const rows = metrics.map(
     ({ name, type, help }) => `| \`${name}\` | ${type} | ${help.replaceAll('|', '\\|')} |`,

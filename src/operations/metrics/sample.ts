@@ -7,27 +7,30 @@ import type { DatabaseStatus, SubscriptionCounts } from '../observe/operations.t
 import type { CertificateEnds } from '../observe/own-conditions.ts';
 import type { Status } from '../observe/status.ts';
 
-/** Everything that the metrics are computed from, at one moment. */
+/** A snapshot of the state from which the metrics are computed. */
 export interface Sample {
   readonly status: Status;
   readonly health: Health;
-  /** The names of the conditions that hold. */
+  /** The names of the problems (conditions) that currently need an operator's attention. */
   readonly conditions: ReadonlySet<string>;
   readonly certificateEnds: CertificateEnds;
   readonly node: RaftNodeStatus;
   readonly requests: RequestTimes;
-  /** How often each event of the audit trail has happened. */
+  /** The number of occurrences of each audit event. */
   readonly auditEvents: Audit['counts'];
-  /** Requests that are not answered yet. */
+  /** The number of requests in flight. */
   readonly requestsUnderWay: number;
   readonly subscriptions: SubscriptionCounts;
   readonly databases: readonly DatabaseStatus[];
-  /** Memory for messages and prepared statements of all clients. */
+  /** The memory used by the messages and prepared statements of all clients. */
   readonly clientBytes: number;
-  /** Memory for the pages of all databases, with the versions that somebody still reads. */
+  /**
+   * The memory used by the pages of all databases, including old versions that are still being
+   * read.
+   */
   readonly pageBytes: number;
   readonly sqlThreads: number;
-  /** Undefined when the system does not tell. */
+  /** Undefined if the system doesn't report it. */
   readonly freeDiskBytes: number | undefined;
   readonly process: ProcessSample;
 }

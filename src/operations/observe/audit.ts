@@ -1,6 +1,6 @@
 import type { Logger } from '../../base/logger.ts';
 
-/** What the audit trail tells. `docs/security.md` explains the lines. */
+/** The events of the audit trail, which are documented in `docs/security.md`. */
 const auditEvents = [
   'connected',
   'refused',
@@ -16,23 +16,23 @@ const auditEvents = [
 
 export type AuditEventName = (typeof auditEvents)[number];
 
-/** Lines in one second. After a flood, the next line says how many are missing. */
+/** The rate limit for audit lines. After a flood, the next line reports how many were dropped. */
 const MAX_LINES_PER_SECOND = 100;
 
-/** After this time a client that connects again has another line. */
+/** A reconnecting client is logged at most once in this period. */
 const SEEN_MS = 3_600_000;
-/** How many clients are remembered for this. */
+/** The maximum number of recently seen clients to remember. */
 const MAX_SEEN = 10_000;
 
 /**
- * The audit trail: who has connected, what was refused, who has ended the statement of another, who has changed
- * members, access or certificates. Each event is a line
- * of the log whose field `audit` is its name. No field may hold a password, a key or a parameter.
+ * The audit trail, which records connections, rejected clients, killed statements, and changes to
+ * members, permissions and certificates. Each event is a log line with the event's name in the
+ * `audit` field. No field may contain a password, a key or a parameter value.
  */
 export class Audit {
   readonly #logger: Logger;
   readonly #counts = new Map<AuditEventName, number>(auditEvents.map((name) => [name, 0]));
-  /** When clients had their last line, by name and address. */
+  /** When each client was last logged, keyed by name and address. */
   readonly #seen = new Map<string, number>();
   #secondBeganAt = 0;
   #lines = 0;
@@ -42,12 +42,18 @@ export class Audit {
     this.#logger = logger;
   }
 
-  /** How often each event has happened since the start, also without a line. For metrics. */
+  /**
+   * The number of occurrences of each event since startup, including those that weren't logged.
+   * Used for metrics.
+   */
   get counts(): ReadonlyMap<AuditEventName, number> {
     return this.#counts;
   }
 
-  /** A client has connected. Many connect again and again: each name has one line in an hour for each address. */
+  /**
+   * Records a connection. Many clients reconnect constantly, so each combination of name and
+   * address is logged only once per hour.
+   */
   connected(client: {
     readonly name: string;
     readonly proof: string;

@@ -2,22 +2,25 @@ import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { Config } from '../settings/config.ts';
 import { type SettingName, settingNamed, settingNames, settingOf } from '../settings/options.ts';
 
-/** A setting as a running server has it. */
+/** The current state of one setting in a running server. */
 export type SettingStatus = {
   readonly name: SettingName;
-  /** As operators write it. Undefined: it has no value. */
+  /** The value as an operator would write it. Undefined if the setting is not set. */
   readonly value: string | undefined;
-  /** What the setting means, in one sentence without full stop. */
+  /** A one-sentence description, without a final period. */
   readonly doc: string;
-  /** The setting can be changed while the server runs. */
+  /** Whether the setting can be changed at runtime. */
   readonly live: boolean;
-  /** The setting was changed since the server has started. */
+  /** Whether the setting has been changed since startup. */
   readonly changed: boolean;
 };
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
-/** The limits that sessions read each time when they need them, by the setting that changes them. */
+/**
+ * Maps each setting that can be changed at runtime to the session limit that it controls. Sessions
+ * reread these limits on every use, so a change takes effect immediately.
+ */
 const liveLimits = {
   busyTimeout: 'busyTimeoutMs',
   idleTransactionTimeout: 'idleTransactionTimeoutMs',
@@ -26,7 +29,7 @@ const liveLimits = {
   slowStatement: 'slowStatementMs',
 } as const satisfies { readonly [name in SettingName]?: keyof SessionLimits };
 
-/** The settings of a running server. Changes are forgotten when the server ends. */
+/** The settings of a running server. Changes are not persisted. */
 export class LiveSettings {
   readonly #values: Record<string, unknown>;
   readonly #config: Config;
@@ -58,7 +61,7 @@ export class LiveSettings {
     });
   }
 
-  /** Changes a setting. Returns why that is not possible, or undefined. */
+  /** Changes a setting. Returns an error message, or undefined on success. */
   change(name: string, text: string): string | undefined {
     const known = settingNamed(name);
     if (known === undefined) return `there is no setting "${name}"`;

@@ -2,28 +2,31 @@ import type { HistogramCounts } from '../../base/histogram.ts';
 import type { PhaseTimes } from '../../gateway/ports/request-times.ts';
 import type { Load } from './load.ts';
 
-/** Requests of one kind between two readings. */
+/** The rate and latency of one kind of request between two readings. */
 export interface RequestRates {
   readonly perSecond: number;
-  /** Undefined when there were none. */
+  /** Undefined if there were no requests. */
   readonly medianMs: number | undefined;
   readonly p99Ms: number | undefined;
 }
 
-/** What a server did between two readings. */
+/** A server's load between two readings. */
 export interface LoadRates {
   readonly reads: RequestRates;
   readonly writes: RequestRates;
   readonly failuresPerSecond: number;
-  /** The share of each phase in the time of all requests: from 0 to 1. */
+  /**
+   * For each phase of request processing, its share of the total time spent on requests, from 0 to
+   * 1.
+   */
   readonly phases: PhaseTimes;
-  /** The share of the time in which the main thread was busy. */
+  /** The fraction of the time that the main thread was busy. */
   readonly busy: number;
-  /** How many processors were busy. */
+  /** The CPU usage, as a number of CPUs. */
   readonly processors: number;
 }
 
-/** The load between two readings of the same server. */
+/** Computes the load between two readings of the same server. */
 export function ratesBetween(before: Load, after: Load): LoadRates {
   const seconds = Math.max(0.001, (after.at - before.at) / 1000);
   return {
@@ -50,7 +53,10 @@ function requestRates(
   };
 }
 
-/** Estimated like `histogram_quantile` of Prometheus: the times of a bucket count as evenly spread. */
+/**
+ * Estimates a quantile like Prometheus's `histogram_quantile`, by interpolating linearly within a
+ * bucket.
+ */
 function quantile(
   limitsMs: readonly number[],
   counts: readonly number[],

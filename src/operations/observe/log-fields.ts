@@ -2,13 +2,16 @@ import { withoutSecrets } from '../../base/secrets.ts';
 
 type Fields = Record<string, unknown>;
 
-/** The properties of an error that a log may have. Others can hold anything: Node.js attaches sockets and requests, with their headers. */
+/**
+ * The error properties that are safe to log. Others can hold anything: Node.js attaches sockets and
+ * requests, including their headers.
+ */
 const errorProperties = ['name', 'code', 'errno', 'syscall', 'path', 'address', 'port'] as const;
 
-/** Deeper values are left out, which also ends circles. */
+/** Values nested more deeply are omitted, which also breaks cycles. */
 const MAX_DEPTH = 5;
 
-/** A copy of the fields of a line that holds only plain data, and no secrets. */
+/** Returns a copy of a log line's fields that contains only plain data and no secrets. */
 export function loggable(fields: Fields, depth = 0): Fields {
   const entries = Object.entries(fields).map(([name, value]) => [name, copyOf(value, depth + 1)]);
   return Object.fromEntries(entries);
@@ -34,6 +37,7 @@ function copyOfError(error: Error, depth: number): Error {
       Object.assign(copy, { [name]: copyOf(value, depth) });
     }
   }
-  // The class tells whether the error is expected, and needs a stack.
+  // Give the copy the same class as the original error. The logger uses the class to decide whether
+  // the error is an expected one or needs a stack trace.
   return Object.setPrototypeOf(copy, Object.getPrototypeOf(error));
 }

@@ -1,12 +1,18 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ClusterOverview } from './cluster-overview.ts';
 
-/** Anybody may ask for metrics, so the other members are asked at most this often. */
+/**
+ * The other members are queried at most this often, because anyone can request metrics without
+ * logging in.
+ */
 const FRESH_MS = 1000;
-/** A member that hangs must not make the scrape of this server time out. */
+/**
+ * How long to wait for a fresh overview. A hung member must not make a scrape of this server time
+ * out.
+ */
 const WAIT_MS = 500;
 
-/** The overview of the cluster, for callers that cannot wait for the slowest member. */
+/** Caches the cluster overview for callers that cannot wait for the slowest member. */
 export class RecentOverview {
   readonly #ask: () => Promise<ClusterOverview>;
   readonly #clock: Clock;
@@ -18,7 +24,7 @@ export class RecentOverview {
     this.#clock = clock;
   }
 
-  /** A new overview if it comes quickly, and otherwise the last one. */
+  /** Returns a fresh overview if one arrives quickly, and the previous one otherwise. */
   async get(): Promise<ClusterOverview | undefined> {
     const clock = this.#clock;
     if (this.#last === undefined || clock.now() - this.#last.at > FRESH_MS) {

@@ -11,7 +11,7 @@ export interface LogTarget extends Omit<Logger, 'child'> {
 
 /** One line of the log. */
 export type LogEntry = {
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the epoch. */
   readonly at: number;
   readonly level: 'info' | 'warn' | 'error';
   readonly message: string;
@@ -19,10 +19,13 @@ export type LogEntry = {
   readonly fields: string;
 };
 
-/** How many lines are kept. */
+/** The number of recent lines to keep. */
 const KEPT = 200;
 
-/** The log of a server. It keeps secrets out, keeps the last lines, which the console shows, and its level can change. */
+/**
+ * The server's logger. It redacts secrets, keeps the most recent lines for the console, and can
+ * change its level at runtime.
+ */
 export class ServerLog implements Logger {
   readonly #target: LogTarget;
   readonly #fields: Fields;
@@ -34,7 +37,7 @@ export class ServerLog implements Logger {
     this.#entries = entries;
   }
 
-  /** The last lines, the newest first, whatever the level of the log is. */
+  /** The most recent lines, newest first, regardless of the configured level. */
   get recent(): readonly LogEntry[] {
     return this.#entries.toReversed();
   }

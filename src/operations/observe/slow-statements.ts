@@ -1,25 +1,27 @@
 import type { SlowStatement } from '../../gateway/ports/slow-statement.ts';
 
-/** A text that was slow, once or several times. */
+/** The statistics of one SQL statement that has been slow at least once. */
 export type SlowText = {
   readonly database: string;
-  /** The beginning of the text, without the values of parameters. */
+  /** The start of the SQL, without parameter values. */
   readonly sql: string;
   readonly count: number;
-  /** Of all times that it was slow, in milliseconds. */
+  /** The total duration of its slow executions. */
   readonly totalMs: number;
   readonly longestMs: number;
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the epoch. */
   readonly lastAt: number;
   readonly last: SlowStatement;
 };
 
-/** How many texts are kept. */
+/** The number of distinct statements to keep. */
 const KEPT = 100;
 
-/** Remembers the slow statements of a server, so that an operator sees them without its log. */
+/**
+ * Keeps a server's recent slow statements, so that operators can see them without reading the log.
+ */
 export class SlowStatements {
-  /** The text that was slow last is the last one. */
+  /** In LRU order, with the most recently slow statement last. */
   readonly #texts = new Map<string, SlowText>();
 
   add(statement: SlowStatement): void {
@@ -41,7 +43,7 @@ export class SlowStatements {
     if (this.#texts.size > KEPT && oldest !== undefined) this.#texts.delete(oldest);
   }
 
-  /** The slow statements. The first one took the most time in all. */
+  /** Returns the slow statements, by descending total time. */
   list(): SlowText[] {
     return [...this.#texts.values()].sort((a, b) => b.totalMs - a.totalMs);
   }

@@ -2,7 +2,7 @@ import type { RunningStatement } from '../../gateway/ports/session-status.ts';
 import type { LongTurn } from '../../runtime/process/turn-watch.ts';
 import type { TlsStatus } from '../../security/tls/tls-status.ts';
 
-/** The state of a server, as `dqlited status` shows it. */
+/** The state of a server, as shown by `dqlited status`. */
 export type Status = {
   readonly version: string;
   readonly processId: number;
@@ -10,100 +10,133 @@ export type Status = {
   readonly id: bigint;
   readonly address: string;
   readonly listen: string;
-  /** Who can use the port: see src/cluster/members/port-protection.ts. */
+  /**
+   * Who can use this server's port: a `PortProtection` value such as `TLS` or `this machine` (see
+   * src/cluster/members/port-protection.ts).
+   */
   readonly protection: string;
-  /** The certificate. Undefined: this server has none. */
+  /** Undefined if this server has no certificate. */
   readonly tls: TlsStatus | undefined;
   readonly dataDir: string;
-  /** The build of SQLite. */
+  /** The SQLite build in use. */
   readonly engine: string;
-  /** The way in which the log is written: see --disk-backend. */
+  /** The I/O backend that writes the Raft log. See --disk-backend. */
   readonly disk: string;
-  /** Why the log is not written in a faster way. Empty when there is no faster way. */
+  /** Why a faster disk I/O backend is not in use. Empty if the one in use is the fastest. */
   readonly diskReason: string;
-  /** The disk is full. This server takes no writes until there is space. */
+  /** Whether the disk is full. This server accepts no writes until space is freed. */
   readonly lacksSpace: boolean;
   readonly state: string;
   readonly role: string | undefined;
-  /** See --witness. Undefined: an older version. */
+  /**
+   * Whether this server is a witness, which replicates the log but serves no clients (see
+   * --witness). Older releases omit this field.
+   */
   readonly isWitness?: boolean;
   readonly term: number;
   readonly leader: { readonly id: bigint; readonly address: string } | undefined;
   readonly ready: boolean;
-  /** Why this server knows no leader, in one sentence. Undefined when it knows a leader. */
+  /** A one-sentence explanation of why this server has no leader. Undefined if it has one. */
   readonly noLeaderBecause: string | undefined;
-  /** Why this server has stopped applying the log to its databases. Undefined when it has not. */
+  /** Why this server has stopped applying the log to its databases. Undefined if it hasn't. */
   readonly stoppedBecause: string | undefined;
-  /** The folders with data that differed from that of the cluster. Undefined: an older version. */
+  /**
+   * The directories that hold data that this server has set aside because it diverged from the
+   * cluster's. Older releases omit this field.
+   */
   readonly setAside?: readonly AsideStatus[];
   readonly lastIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly snapshotIndex: number;
-  /** Undefined: --backup-to is not set. */
+  /** Undefined unless --backup-to is set. */
   readonly archive: ArchiveStatus | undefined;
-  /** What the reading of all files has found: see --scrub-interval. */
+  /** The findings of the background scrub. See --scrub-interval. */
   readonly scrub: ScrubStatus;
   readonly connections: number;
   readonly databases: readonly string[];
-  /** The longest turn of each thread in the last minute: for so long its clients, or the other servers, have waited. */
+  /**
+   * Each thread's longest event loop iteration in the last minute, which is how long clients or
+   * peers had to wait.
+   */
   readonly longestTurns: { readonly main: LongTurn; readonly raft: LongTurn };
-  /** The requests for SQL that are not answered yet: the oldest ones, at most 100. */
+  /** The oldest SQL requests in flight, at most 100. */
   readonly statements: readonly RunningStatement[];
   readonly servers: readonly ServerStatus[];
-  /** How many more voters may fail before writes stop. Undefined unless this server leads. */
+  /**
+   * How many more voters can fail before writes stop. Undefined unless this server is the leader.
+   */
   readonly toleratedFailures: number | undefined;
 };
 
-/** A folder with files that this server has set aside. It is a data directory. */
+/**
+ * A directory of files that this server has set aside because they diverged from the cluster's
+ * data. It is itself a valid data directory.
+ */
 export type AsideStatus = {
   readonly path: string;
-  /** The id that this server had. */
+  /** The id that this server had when it set the files aside. */
   readonly server: string;
-  /** When, as ISO 8601 writes it. */
+  /** When the files were set aside, in ISO 8601 format. */
   readonly at: string;
   readonly why: string;
 };
 
-/** The archive of the cluster, as this server knows it. */
+/** This server's view of the cluster's archive. */
 export type ArchiveStatus = {
-  /** Where it is: the value of --backup-to. */
+  /** The archive's location, from --backup-to. */
   readonly to: string;
-  /** The address of the server that writes it. Undefined: none does. */
+  /** The address of the server that is writing the archive. Undefined if none is. */
   readonly writer: string | undefined;
-  /** Everything that was acknowledged earlier than this many milliseconds ago is in the archive. Undefined: not known yet. */
+  /**
+   * Every write acknowledged more than this many milliseconds ago is in the archive. Undefined if
+   * not yet known.
+   */
   readonly ageMs: number | undefined;
-  /** The number of the timeline that has it. Undefined: not known yet. */
+  /** The number of the current timeline. Undefined if not yet known. */
   readonly timeline: number | undefined;
-  /** It is much older than it should be. */
+  /**
+   * Whether the archive has fallen much further behind the cluster than --backup-interval allows.
+   */
   readonly lags: boolean;
-  /** Why this server cannot use the archive. Undefined when it can. */
+  /** Why this server cannot use the archive. Undefined if it can. */
   readonly problem: string | undefined;
 };
 
-/** The state of the files of this server. */
+/** The results of scrubbing this server's files. */
 export type ScrubStatus = {
-  /** Milliseconds since all files were read last. Undefined: not yet. */
+  /** The time since the last complete scrub. Undefined before the first one. */
   readonly ageMs: number | undefined;
-  /** Damaged places that were found since the start of the server. */
+  /** The number of corrupt regions found since startup. */
   readonly damaged: number;
-  /** Pages that came from other servers while requests waited for them. */
+  /**
+   * The number of corrupt pages that a request ran into, and that had to be fetched from another
+   * server while the request waited.
+   */
   readonly rescued: number;
 };
 
-/** A member of the cluster, as this server knows it. */
+/** This server's view of one member of the cluster. */
 export type ServerStatus = {
   readonly id: bigint;
   readonly address: string;
   readonly role: string;
-  /** Whether this server is connected with the member. Undefined for this server itself. */
+  /** Whether this server is connected to the member. Undefined for this server itself. */
   readonly connected: boolean | undefined;
-  /** The newest log entry that the member has on disk. Undefined unless this server leads. */
+  /**
+   * The newest log entry that the member has on disk. Undefined unless this server is the leader.
+   */
   readonly matchIndex: number | undefined;
-  /** Milliseconds since the last answer of the member. Undefined unless this server leads. */
+  /** The time since the member's last response. Undefined unless this server is the leader. */
   readonly answeredMs: number | undefined;
-  /** Milliseconds since the member's log was complete or received an entry. Undefined unless this server leads. */
+  /**
+   * The time since the member last made progress, meaning that its log either was up to date or
+   * received an entry. Undefined unless this server is the leader.
+   */
   readonly followedMs: number | undefined;
-  /** Why the member's log does not follow the leader's log. Undefined when it follows, or when this server does not know. */
+  /**
+   * Why the member's log is not keeping up with the leader's. Undefined if it is, or if this server
+   * doesn't know.
+   */
   readonly problem: string | undefined;
 };

@@ -13,10 +13,10 @@ import { NodeDisk } from '../../storage/disk/node-disk.ts';
 import { inspectDirectory } from '../../storage/recovery/inspect.ts';
 
 /**
- * Makes the data directory of a stopped server ready for C dqlite: a snapshot takes the place of the checkpoint. Returns the id and
- * the address of the server.
+ * Prepares a stopped server's data directory for C dqlite, by replacing the checkpoint with a
+ * snapshot. Returns the server's id and address.
  *
- * @throws UsageError when the directory is missing, in use or damaged
+ * @throws UsageError if the directory is missing, in use or damaged
  */
 export async function convertToC(path: string): Promise<Identity | undefined> {
   const found = await stat(resolve(path)).catch(() => undefined);
@@ -32,7 +32,8 @@ export async function convertToC(path: string): Promise<Identity | undefined> {
       );
     }
     await replaceCheckpoint(directory.path);
-    // C dqlite would neither continue the change feeds nor let them expire.
+    // Remove the stored change feeds, because C dqlite would neither append to them nor delete
+    // their expired entries.
     await rm(join(directory.path, changesFolderName), { recursive: true, force: true });
     return identity;
   } finally {
@@ -53,7 +54,7 @@ async function replaceCheckpoint(directory: string): Promise<void> {
     }
     if (meta === undefined) return;
     const data = await store.openSnapshot(meta);
-    // The store writes a snapshot, and removes the checkpoint.
+    // Writing a snapshot also removes the checkpoint.
     if (data instanceof CheckpointData) await store.writeSnapshot({ meta, data });
     data.release();
   } finally {

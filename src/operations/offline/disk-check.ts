@@ -6,8 +6,8 @@ import { checkDisk, type DiskReport } from '../../storage/disk/disk-check.ts';
 export type { AppendTimes, DiskReport } from '../../storage/disk/disk-check.ts';
 
 /**
- * Measures how fast a log in this directory would be.
- * @throws UsageError when the directory does not exist, StartFailure when it cannot be written
+ * Measures how fast a server could write its Raft log to this directory.
+ * @throws UsageError if the directory doesn't exist, StartFailure if it is not writable
  */
 export async function checkDirectory(directory: string, seconds: number): Promise<DiskReport> {
   try {

@@ -7,14 +7,15 @@ import {
   type DirectoryReport as LogReport,
 } from '../../storage/recovery/inspect.ts';
 
-/** What a data directory holds, and what is wrong with it. */
+/** The contents of a data directory, and any problems found in it. */
 export interface DirectoryReport extends LogReport {
   readonly feeds: readonly FeedReport[];
 }
 
 /**
- * Reads all files of a data directory, and reports their contents and all damage. Changes nothing.
- * @throws UsageError when the directory does not exist
+ * Reads all files in a data directory, and reports their contents and any corruption. Nothing is
+ * modified.
+ * @throws UsageError if the directory doesn't exist
  */
 export async function inspectDataDirectory(directory: string): Promise<DirectoryReport> {
   try {

@@ -11,13 +11,13 @@ import { generatedServerId, isFresh, newClusterName } from '../../storage/direct
 import { DataDirectory } from '../../storage/directory/directory.ts';
 import { NodeDisk } from '../../storage/disk/node-disk.ts';
 
-/** @throws UsageError when the directory holds data */
+/** @throws UsageError if the directory already holds data */
 export async function mustBeFresh(directory: string): Promise<void> {
   if (await isFresh(new NodeDisk(), directory)) return;
   throw new UsageError(`${directory} holds the data of a server: choose an empty directory`);
 }
 
-/** Makes the data directory of a new cluster with one server, which has these databases. */
+/** Initializes the data directory of a new single-server cluster that contains these databases. */
 export async function fillDataDirectory(
   path: string,
   address: string,
@@ -36,7 +36,8 @@ export async function fillDataDirectory(
     const index = 1 as Index;
     const term = 1 as Term;
     const meta = { index, term, configuration: { servers }, configurationIndex: index };
-    // The data comes last: without it, the directory still counts as empty.
+    // Write the snapshot with the databases last. Until it exists, the directory is still
+    // considered empty, so an interrupted restore leaves no half-initialized server.
     await writeFirstSnapshot(directory.path, meta, contentOf(databases));
   } finally {
     await directory.close();

@@ -2,7 +2,10 @@ import { open } from 'node:fs/promises';
 import { pageBytes } from '../../protocol/commands.ts';
 import { isSettingsFile, settingsDatabase } from '../../protocol/database-settings.ts';
 
-/** Whether a restored file holds the settings of databases, which operators are not shown. */
+/**
+ * Returns true if a restored file is the internal database of per-database settings, which is
+ * hidden from operators.
+ */
 export async function holdsSettings(name: string, path: string): Promise<boolean> {
   if (name !== settingsDatabase) return false;
   const file = await open(path);

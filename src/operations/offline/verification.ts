@@ -12,31 +12,41 @@ import { textOfName } from '../../protocol/kinds.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { holdsSettings } from './restored-settings.ts';
 
-/** What is to be checked. */
+/** Selects the archive to verify, and how thoroughly. */
 export interface VerifyRequest {
   readonly place: ArchivePlace;
   readonly cluster: string | undefined;
-  /** The number of a timeline. Undefined: the newest one. */
+  /** The number of the timeline to verify. Defaults to the newest. */
   readonly timeline: number | undefined;
-  /** Checks every snapshot, and every timeline unless one is named. Otherwise only the newest ones. */
+  /**
+   * If true, every snapshot is verified, in every timeline or only in `timeline` if that is given.
+   * If false, only the newest snapshot of one timeline is verified.
+   */
   readonly all: boolean;
-  /** SQLite's integrity check of a file. Undefined: it finds nothing. */
+  /** Runs SQLite's integrity check on a file. Resolves to undefined if the file is sound. */
   readonly findDamage: (path: string) => Promise<string | undefined>;
 }
 
-/** What a check of a timeline has found to be right. The fields of `Restored` are those of its newest state. */
+/**
+ * The result of successfully verifying a timeline. The fields of `Restored` describe its newest
+ * state.
+ */
 export interface Verification extends Restored {
-  /** Snapshots that are the same as the log up to them. */
+  /**
+   * The number of snapshots that were verified by replaying the archived log up to the snapshot's
+   * index and comparing the results.
+   */
   readonly compared: number;
-  /** Snapshots before which the log is missing. */
+  /** The number of snapshots that couldn't be compared, because the log before them is missing. */
   readonly alone: number;
   /** The databases in the newest state. */
   readonly databases: readonly { readonly name: string; readonly pages: number }[];
 }
 
 /**
- * Restores from an archive into a temporary directory, and compares. Yields the result of each timeline, the newest first.
- * @throws Failure when something is missing, damaged or different
+ * Verifies an archive by restoring it into a temporary directory and comparing the results. Yields
+ * one result per timeline, newest first.
+ * @throws Failure if anything is missing, corrupt or inconsistent
  */
 export async function* verifyArchive(request: VerifyRequest): AsyncGenerator<Verification> {
   const archive = await findArchive(request.place, request.cluster);

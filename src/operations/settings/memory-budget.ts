@@ -1,15 +1,21 @@
 const KIB = 1024;
 const MIB = 1024 ** 2;
 
-/** The memory that a busy server needs with any settings: Node.js, the program, and two heaps. */
+/**
+ * The memory that a busy server needs regardless of its settings: Node.js, the program and two
+ * heaps.
+ */
 const fixedBytes = 192 * MIB;
-/** With less than this to divide, a server cannot run large statements. */
+/**
+ * The minimum amount of memory in addition to `fixedBytes`. With less, a server cannot run large
+ * statements.
+ */
 const leastDividedBytes = 128 * MIB;
 
-/** The smallest `--memory-limit`, if `--memory` is not set. */
+/** The smallest valid `--memory-limit` when `--memory` is not set. */
 export const leastMemoryLimit = fixedBytes + leastDividedBytes;
 
-/** The limits on clients whose defaults shrink with `--memory-limit`. */
+/** The client limits whose defaults scale down with `--memory-limit`. */
 export type ClientLimits = Record<
   | 'maxClientMemory'
   | 'maxConnections'
@@ -25,39 +31,54 @@ export type ClientLimits = Record<
 >;
 
 /**
- * How a server divides a limit on its memory. The shares add up to more than the limit, because
- * they are rarely full at the same time. `MemoryGuard` covers the moments when they are.
+ * The division of a memory limit among the server's components. The shares deliberately add up to
+ * more than the limit, because they are rarely all in full use at once. `MemoryGuard` steps in when
+ * they are.
  */
 export interface MemoryBudget {
   readonly limitBytes: number;
-  /** The page cache. */
+  /** The size of the page cache. */
   readonly cacheBytes: number;
-  /** The applied log that stays in memory. As much may wait for the disk, and for each follower. */
+  /**
+   * How much of the applied log is kept in memory. The same amount may be queued for the disk, and
+   * for each follower.
+   */
   readonly logBytes: number;
-  /** Dead buffers that a thread may pile up before it collects its garbage. */
+  /**
+   * How many bytes of unreachable buffers a thread may accumulate before it forces a garbage
+   * collection.
+   */
   readonly garbageBytes: number;
-  /** The heap of SQLite on the main thread, which never shrinks. */
+  /** The limit on SQLite's heap on the main thread. That heap never shrinks. */
   readonly engineBytes: number;
-  /** The JavaScript heaps have to stay small, at the price of more frequent collections. */
+  /**
+   * Whether to keep the JavaScript heaps small, at the cost of more frequent garbage collection.
+   */
   readonly hasSmallHeaps: boolean;
   readonly clients: Readonly<ClientLimits>;
 }
 
-/** The smallest limit that leaves room for a page cache of the size that `--memory` asks for. */
+/**
+ * Returns the smallest memory limit that leaves room for the page cache requested by `--memory`.
+ */
 export function smallestMemoryLimit(memory: number | undefined): number {
   const beyondShare = Math.max(0, (memory ?? 0) - leastDividedBytes / 4);
   return leastMemoryLimit + Math.ceil(beyondShare / MIB) * MIB;
 }
 
 /**
- * Divides a limit. One that is too small is divided like the smallest one.
- * @param memory the value of `--memory`, if the operator has set it
+ * Computes the budget for a memory limit. A limit below the minimum is treated as the minimum.
+ * @param memory the value of `--memory`, if the operator set it
  */
 export function divideMemory(limitBytes: number, memory: number | undefined): MemoryBudget {
   const dividedBytes = Math.max(leastDividedBytes, limitBytes - fixedBytes);
-  // The other shares stop growing at their usual defaults, so a large limit goes to the cache.
+  // Unless --memory is set, the page cache gets at least a quarter of the available memory. With a
+  // large limit it gets closer to half, because the other components are capped at their usual
+  // defaults and cannot use the extra memory.
   const cacheBytes = memory ?? Math.max(dividedBytes / 4, limitBytes / 2 - 512 * MIB);
-  // A cache that is larger than its quarter leaves less for everything else.
+  // If the cache takes more than its usual quarter, the other components' shares shrink
+  // accordingly. They are fractions of a total of which they normally have three quarters, so
+  // multiplying the memory left beside the cache by 4/3 gives that total.
   const besideCache = ((dividedBytes - cacheBytes) * 4) / 3;
   const bytes = Math.max(leastDividedBytes, Math.min(dividedBytes, besideCache));
   const share = (divisor: number): number => Math.floor(bytes / divisor / MIB) * MIB;

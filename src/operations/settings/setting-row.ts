@@ -1,6 +1,6 @@
 import type { SettingKind } from './setting-kinds.ts';
 
-/** Sections of the configuration reference, in its order. */
+/** The sections of the configuration reference, in order. */
 export const settingGroups = {
   server: 'This server',
   security: 'Security',
@@ -12,34 +12,37 @@ export const settingGroups = {
 } as const;
 
 /**
- * One setting. The command line, `--help` and docs/configuration.md are derived from it. `npm run docs` prints it into the
- * reference.
+ * The definition of a setting. The command-line parser, `--help` and docs/configuration.md are all
+ * derived from it, so run `npm run docs` after changing one.
  */
 export interface Setting<T = unknown> {
   readonly kind: SettingKind<T>;
-  /** The default value. Undefined: the setting has none, and `unset` describes what the server does. */
+  /**
+   * The default value. If it is undefined, `unset` describes how the server behaves without the
+   * setting.
+   */
   readonly fallback: NoInfer<T> | undefined;
-  /** The text for the column "default" when there is no default value. */
+  /** The text shown as the default when there is no default value. */
   readonly unset?: string;
   readonly group: keyof typeof settingGroups;
-  /** The flag, when it is not made from the name of the row. */
+  /** Overrides the flag that would be derived from the setting's name. */
   readonly flag?: `--${string}`;
-  /** What the setting means, in one sentence without full stop. For `--help` and the reference. */
+  /** A one-line summary without a final period, shown by `--help` and in the reference. */
   readonly doc: string;
-  /** What else an operator has to know. For the reference only. */
+  /** Further details, shown only in the reference. */
   readonly note?: string;
-  /** `dqlited settings` can change it while the server runs. */
+  /** Set if `dqlited settings` can change the value in a running server. */
   readonly live?: true;
 }
 
-/** A setting with a default. */
+/** Defines a setting that has a default value. */
 export function setting<T>(
   row: Setting<T> & { fallback: NoInfer<T> },
 ): Setting<T> & { fallback: T } {
   return row;
 }
 
-/** A setting without a default value. */
+/** Defines a setting that has no default value. */
 export function optional<T>(row: Omit<Setting<T>, 'fallback'> & { unset: string }) {
   return { ...row, fallback: undefined as T | undefined };
 }

@@ -3,17 +3,17 @@ import { totalmem } from 'node:os';
 import { posix } from 'node:path';
 import { system } from '../../native/system.ts';
 
-/** Where each version of cgroups is mounted, and which of its files hold a limit on memory. */
+/** The mount point and memory limit files of each cgroup version. */
 const versions = {
   1: { mount: '/sys/fs/cgroup/memory', files: ['memory.limit_in_bytes'] },
   2: { mount: '/sys/fs/cgroup', files: ['memory.max', 'memory.high'] },
 } as const;
 
 /**
- * The lowest memory limit of this process's cgroup and of the groups above it, such as a pod or a
- * systemd slice. `process.constrainedMemory` does not look at those. Undefined: there is no limit
- * below the memory of the machine.
- * @param read returns the text of a file, or nothing if it cannot be read
+ * Returns the lowest memory limit of this process's cgroup and its ancestors, such as a pod or a
+ * systemd slice, which `process.constrainedMemory` ignores. Returns undefined if no limit is below
+ * the machine's memory.
+ * @param read returns a file's contents, or an empty string if it cannot be read
  */
 export function cgroupMemoryLimit(
   read: (path: string) => string = readIfPossible,
@@ -24,14 +24,16 @@ export function cgroupMemoryLimit(
     .split('\n')
     .flatMap(limitFilesOf)
     .map((path) => Number(read(path)))
-    // This also drops "max", which is not a number, and missing files, which count as 0.
+    // Besides limits above the machine's memory, this filter drops the value "max" (no limit),
+    // which parses as NaN, and missing files, which parse as 0.
     .filter((bytes) => bytes > 0 && bytes < machineBytes);
   return limits.length === 0 ? undefined : Math.min(...limits);
 }
 
 /**
- * The files that may limit the group in one line of /proc/self/cgroup. A container often sees its
- * own group at the root of the mount, whatever the line says, so the root is always among them.
+ * Returns the paths of the memory limit files for the cgroup named in one line of
+ * /proc/self/cgroup. The result always includes the files at the root of the cgroup mount, because
+ * a container often sees its own cgroup there regardless of the path in the line.
  */
 function limitFilesOf(line: string): string[] {
   const [, controllers, group] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? [];

@@ -1,7 +1,13 @@
-/** Compiled programs get this function from the file that loads them (scripts/load-program.cjs). The sources have none. */
+/**
+ * Provided to compiled programs by their loader (scripts/load-program.cjs). Undefined when running
+ * from source.
+ */
 declare const keepCompiled: (() => void) | undefined;
 
-/** Keeps the code of this thread in compiled form for the next start, unless this start had it. Call it when the code of a start has run. */
+/**
+ * Saves this thread's V8 code cache for the next startup, unless this startup already used one.
+ * Call it after the startup code has run.
+ */
 export function keepCompiledCode(): void {
   if (typeof keepCompiled === 'function') keepCompiled();
 }

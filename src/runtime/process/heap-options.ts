@@ -1,33 +1,44 @@
 import { setFlagsFromString } from 'node:v8';
 
 /**
- * An option of V8: a full garbage collection starts when the heap is 350 % larger than after the last one. By default V8
- * waits for about 50 %, which suits large heaps. The heaps of a server are small (10 MB) and get about 10 MB of garbage a
- * second: both threads would collect every second, for 10 to 30 ms.
+ * Makes V8 start a full GC when the heap has grown by 350% since the last one. The default of about
+ * 50% suits large heaps. A server's heaps are small (10 MB) and accumulate about 10 MB of garbage
+ * per second, so the main thread and the Raft thread would otherwise each collect every second, for
+ * 10 to 30 ms at a time.
  */
 const growth = '--heap-growing-percent=350';
-/** Under a low memory limit the heaps must stay close to their live data instead. */
+/**
+ * The heap growth setting for a server with a low memory limit, whose heaps must stay close to the
+ * size of their live data.
+ */
 const smallGrowth = '--heap-growing-percent=50';
 
 /**
- * V8 forgets the layout of a class when two collections have found no object of it, and drops all optimized code that uses the class. An
- * idle server has no objects for requests.
+ * Makes V8 retain unused hidden classes. By default, it discards one after two collections find no
+ * instance of it, and deoptimizes all code that depends on it. That would happen whenever the
+ * server is idle, because no request objects exist then.
  */
 const keptLayouts = '--retain-maps-for-n-gc=1000';
 
 /**
- * When a load has ended, V8's memory reducer shrinks the heap with a collection that keeps no layouts. The next load then begins with a
- * warm-up of many seconds. By default the reducer starts after a pause of eight seconds. Node.js has the option since version 26.
+ * Delays V8's memory reducer, which by default runs after eight idle seconds. It shrinks the heap
+ * with a collection that discards all unused hidden classes, so the next burst of load would start
+ * with many seconds of JIT warm-up. This option is available since Node.js 26.
  */
 const lateShrinking = '--memory-reducer-delay-ms=60000';
 
 /**
- * When a small young generation is collected while many requests wait, V8 takes their objects for long-lived, and allocates them in the
- * old generation from then on. There they keep all other objects of their requests alive: 30 MB a second under load over HTTP.
+ * Disables pretenuring. If a small young generation is collected while many requests are waiting,
+ * V8 concludes that their objects are long-lived and allocates them in the old generation from then
+ * on. There they keep the rest of each request alive, which retains 30 MB per second under HTTP
+ * load.
  */
 const noPretenuring = '--no-allocation-site-pretenuring';
 
-/** The options that `setHeapOptions` sets. V8 may drop any of them in a new version: it then prints an error, and runs without that option. */
+/**
+ * The options that `setHeapOptions` sets. If a future V8 version removes one, it prints an error
+ * and continues without it.
+ */
 export const heapOptions: readonly string[] = [
   growth,
   keptLayouts,
@@ -36,11 +47,13 @@ export const heapOptions: readonly string[] = [
 ];
 
 /**
- * Sets how V8 collects garbage in this process. Threads that start later are included. Each heap takes up
- * to about 30 MB more, and its garbage also keeps memory outside of the heap.
+ * Tunes V8's garbage collector for this process, including threads that start later. The cost is
+ * that each heap may grow by up to about 30 MB, and that its garbage keeps off-heap memory alive
+ * for longer.
  *
- * Call it after the start. Node.js has its own modules in compiled form, but V8 takes them only as long as its options are those with
- * which they were compiled. Otherwise it compiles them again on each thread, for 50 ms.
+ * Call this after startup. V8 accepts the code cache for Node.js's built-in modules only while its
+ * flags are unchanged, so every thread that starts after this call recompiles those modules, which
+ * takes 50 ms.
  */
 export function setHeapOptions(hasSmallHeaps = false): void {
   for (const option of heapOptions) {
@@ -48,7 +61,10 @@ export function setHeapOptions(hasSmallHeaps = false): void {
   }
 }
 
-/** Keeps the heap of a long import flat. V8 would otherwise come to allocate its short-lived rows in the old generation. */
+/**
+ * Keeps heap usage flat during a long import, whose short-lived rows V8 would otherwise start
+ * allocating in the old generation.
+ */
 export function disablePretenuring(): void {
   setFlagsFromString(noPretenuring);
 }

@@ -1,8 +1,10 @@
 import { totalmem } from 'node:os';
 
-/** The memory that this process may use: that of the container, or of the machine. */
+/**
+ * Returns the memory available to this process: the container's limit, or else the machine's total.
+ */
 export function availableMemoryBytes(): number {
-  // Node.js says 0 or a huge number when there is no limit for the process.
+  // Node.js returns 0 or a huge number if the process has no limit.
   const limit = process.constrainedMemory();
   return limit > 0 ? Math.min(limit, totalmem()) : totalmem();
 }

@@ -1,16 +1,18 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Instant } from '../../base/ids.ts';
 
-// The first use of `performance` loads it, which must not happen between the two readings below.
+// Force `performance` to load now. It is loaded lazily, and doing that between the two clock
+// readings below would skew the offset.
 performance.now();
 
 /**
- * `performance.now` counts from the start of its thread, `hrtime` from the start of the host. Both read the same monotonic
- * clock. This is their difference: with it all threads have the same time.
+ * The offset between `hrtime`, which counts from boot, and `performance.now`, which counts from the
+ * start of the thread. Both read the same monotonic clock, so adding this offset to
+ * `performance.now` gives all threads the same time base.
  */
 const sinceHostStartMs = hostMs() - performance.now();
 
-/** The monotonic clock of the host. All threads of the process have the same time. */
+/** The host's monotonic clock, which is consistent across all threads of the process. */
 export const nodeClock: Clock = {
   now: () => (sinceHostStartMs + performance.now()) as Instant,
   after(delayMs, run) {
@@ -22,7 +24,7 @@ export const nodeClock: Clock = {
   },
 };
 
-/** The time on the monotonic clock of the host, in milliseconds. */
+/** Returns the host's monotonic time in milliseconds. */
 export function hostMs(): number {
   const [seconds, nanoseconds] = process.hrtime();
   return seconds * 1000 + nanoseconds / 1e6;

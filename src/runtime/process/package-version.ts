@@ -1,7 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The version in package.json. The file is two folders above a compiled file, and three above its source. */
+/**
+ * Returns the version from package.json, which is two levels above the compiled file and three
+ * above the source.
+ */
 export function packageVersion(): string {
   for (const above of ['../..', '../../..']) {
     try {

@@ -2,35 +2,38 @@ import { type IntervalHistogram, monitorEventLoopDelay, performance } from 'node
 import { getHeapStatistics } from 'node:v8';
 import { system } from '../../native/system.ts';
 
-/** How long the event loop of the main thread kept something waiting that was due. */
+/** Statistics on the main thread's event loop delay. */
 export interface DelaySample {
-  /** Since the last sample. */
+  /** The percentiles and the maximum cover the time since the previous sample. */
   readonly medianSeconds: number;
   readonly p99Seconds: number;
   readonly longestSeconds: number;
-  /** Since the first sample. */
+  /** The sum and count are cumulative since the first sample. */
   readonly sumSeconds: number;
   readonly count: number;
 }
 
-/** The figures that Node.js has of the process. */
+/** The process metrics that Node.js provides. */
 export interface ProcessSample {
   readonly nodeVersion: string;
-  /** Seconds since 1970. */
+  /** Seconds since the Unix epoch. */
   readonly startedAtSeconds: number;
   readonly processorSeconds: number;
   readonly residentBytes: number;
   readonly heapBytes: number;
   readonly openFiles: number;
-  /** Seconds in which the main thread did not wait for events. */
+  /** The total time for which the main thread's event loop has been active. */
   readonly busySeconds: number;
   readonly delay: DelaySample;
 }
 
-/** How often the delay of the event loop is measured. */
+/** The sampling interval for the event loop delay. */
 const RESOLUTION_MS = 20;
 
-/** Measures the process. The event loop is watched from the first sample on, because this wakes up an idle server. */
+/**
+ * Collects process metrics. Event loop monitoring does not start until the first sample, because it
+ * keeps waking an idle server.
+ */
 export class ProcessMeter {
   #delays: IntervalHistogram | undefined;
   #sumSeconds = 0;
@@ -56,7 +59,7 @@ export class ProcessMeter {
       this.#delays.enable();
     }
     const delays = this.#delays;
-    // The histogram has the time between two wake-ups, which should be the resolution.
+    // The histogram records the full time between wakeups, so subtract the nominal interval.
     const seconds = (ns: number): number => Math.max(0, ns / 1e9 - RESOLUTION_MS / 1000);
     const { count } = delays;
     const isEmpty = count === 0;

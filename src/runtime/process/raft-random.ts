@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { type Random, seededRandom } from '../../base/random.ts';
 
 /**
- * Random numbers that differ between servers and between starts. Otherwise servers would start elections at the same time.
+ * Returns a generator with a fresh seed for each server and each run, so that servers do not start
+ * elections in lockstep.
  */
 export function randomFromSystem(): Random {
   return seededRandom(randomBytes(4).readUInt32LE());

@@ -1,27 +1,30 @@
 import { execFile } from 'node:child_process';
 import type { Logger } from '../../base/logger.ts';
 
-/** Reports the state of the server to systemd (sd_notify). Does nothing when systemd did not start the process. */
+/**
+ * Reports the server's state to systemd (sd_notify). A no-op if systemd did not start the process.
+ */
 export interface ServiceManager {
-  /** The service runs. Later calls change only the status. */
+  /** Reports that the service is ready. Later calls only update the status. */
   ready(status: string): void;
   stopping(): void;
   close(): void;
 }
 
-/** The variables that systemd sets for a service of Type=notify. */
+/** The environment variables that systemd sets for a Type=notify service. */
 export interface NotifyVariables {
   readonly NOTIFY_SOCKET?: string | undefined;
   readonly WATCHDOG_USEC?: string | undefined;
 }
 
-/** After this time `systemd-notify` is ended, even if systemd did not take the message. */
+/** `systemd-notify` is killed after this time, even if systemd has not accepted the message. */
 const NOTIFY_TIMEOUT_MS = 5000;
 
 /**
- * Runs `systemd-notify` for each message, because Node has no datagram unix sockets. The unit therefore needs
- * NotifyAccess=all. While `isAlive` returns true, systemd's watchdog gets two signs of life in each period. Without them
- * systemd restarts the server.
+ * Creates a `ServiceManager` that runs `systemd-notify` for each message, because Node.js has no
+ * Unix datagram sockets. The messages come from a child process, so the systemd unit needs
+ * NotifyAccess=all. While `isAlive` returns true, systemd's watchdog is pinged twice per watchdog
+ * period. If the pings stop, systemd restarts the server.
  */
 export function serviceManager(
   variables: NotifyVariables,
@@ -38,7 +41,7 @@ export function serviceManager(
       isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT';
       logger.warn({ err: error }, 'cannot notify the service manager');
     });
-    // The server does not wait for `systemd-notify` when it ends.
+    // Do not let `systemd-notify` delay the server's exit.
     child.unref();
     for (const pipe of [child.stdin, child.stdout, child.stderr]) pipe?.destroy();
   };

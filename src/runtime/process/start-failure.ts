@@ -1,6 +1,9 @@
 import { Failure } from '../../base/errors.ts';
 
-/** The server cannot start or continue. The message is one sentence that says what the operator can do. */
+/**
+ * Thrown when the server cannot start or continue. The message is one sentence that tells the
+ * operator what to do.
+ */
 export class StartFailure extends Failure {
   override readonly name = 'StartFailure';
 }

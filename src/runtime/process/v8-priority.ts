@@ -1,14 +1,25 @@
 import { system } from '../../native/system.ts';
 
-/** Node.js starts them before anything else: one for delayed tasks of V8, and four that compile and collect garbage. */
+/**
+ * The number of V8 threads, which Node.js starts before any others: one for delayed tasks, and four
+ * for compilation and garbage collection.
+ */
 const threadsOfV8 = 5;
 
-/** Not the lowest priority: in a garbage collection the event loop waits for them. */
+/**
+ * The nice value of V8's background threads. It is not the lowest priority, because the event loop
+ * waits for these threads during garbage collection.
+ */
 const priorityOfV8 = 10;
 
-/** Lets all other threads go before V8's own. In its first minute a server compiles as much as it serves. Call it on the main thread. */
+/**
+ * Lowers the priority of V8's background threads, so that JIT compilation does not compete with
+ * requests. In its first minute, a server spends as much time compiling as serving. Call this on
+ * the main thread.
+ */
 export function lowerThreadsOfV8(): void {
-  // V8's threads have the lowest numbers after the main thread, unless the numbers of the system have begun anew in between.
+  // V8's threads have the lowest ids after the main thread, unless the system's thread ids wrapped
+  // around in between.
   const threads = system
     .threads()
     .filter((thread) => thread > process.pid)

@@ -3,8 +3,8 @@ import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 const KEY = 'dqlited test clock';
 
 /**
- * Lets a test move the time that SQL sees, on this thread and on the threads that it starts later.
- * @param movedMs one number (float64): by how many milliseconds
+ * Lets a test shift the time that SQL sees, on this thread and on any threads that it starts later.
+ * @param movedMs holds the offset in milliseconds, as one float64
  */
 export function useTestClock(movedMs: SharedArrayBuffer): void {
   setEnvironmentData(KEY, movedMs as never);
@@ -12,7 +12,7 @@ export function useTestClock(movedMs: SharedArrayBuffer): void {
 
 let moved: Float64Array | undefined;
 
-/** The time that SQL sees, in milliseconds since 1970. */
+/** Returns the time that SQL sees, in milliseconds since the Unix epoch. */
 export function wallClockMs(): number {
   if (moved === undefined) {
     const memory = getEnvironmentData(KEY) as unknown as SharedArrayBuffer | undefined;

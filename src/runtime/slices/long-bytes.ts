@@ -1,10 +1,10 @@
 import { piecesOf } from '../../formats/long-text.ts';
 import { STEP_WORK, type Work } from './time-slice.ts';
 
-/** Long texts are decoded and checked in pieces of this size. */
+/** Long strings are decoded and validated in chunks of this size. */
 export const PIECE_BYTES = 64 * 1024;
 
-/** The place at or shortly before `offset` at which UTF-8 can be cut. */
+/** Returns the nearest UTF-8 character boundary at or before `offset`. */
 export function characterStart(bytes: Buffer, offset: number): number {
   if (offset >= bytes.length) return bytes.length;
   let at = offset;
@@ -12,7 +12,7 @@ export function characterStart(bytes: Buffer, offset: number): number {
   return at;
 }
 
-/** `bytes.toString()`, which can be interrupted. */
+/** An interruptible `bytes.toString()`. */
 export function* stringOf(bytes: Buffer): Work<string> {
   let text = '';
   for (let start = 0; start < bytes.length; ) {
@@ -24,7 +24,7 @@ export function* stringOf(bytes: Buffer): Work<string> {
   return text;
 }
 
-/** `Buffer.from(text)`, which can be interrupted. */
+/** An interruptible `Buffer.from(text)`. */
 export function* utf8Of(text: string): Work<Buffer> {
   const pieces: Buffer[] = [];
   for (const piece of piecesOf(text)) {
@@ -34,7 +34,7 @@ export function* utf8Of(text: string): Work<Buffer> {
   return yield* joined(pieces);
 }
 
-/** `Buffer.concat`, which can be interrupted. */
+/** An interruptible `Buffer.concat`. */
 export function* joined(pieces: readonly Buffer[]): Work<Buffer> {
   const whole = Buffer.allocUnsafe(pieces.reduce((sum, { length }) => sum + length, 0));
   let at = 0;

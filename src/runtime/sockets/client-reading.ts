@@ -7,8 +7,9 @@ import { readStatically } from './static-reads.ts';
 import { readTls } from './tls-reads.ts';
 
 /**
- * Returns the fastest way to read the sockets of clients, with or without TLS. Without the addon Node reads them. Call this before the
- * first TLS handshake: the addon knows only connections that begin later.
+ * Returns the fastest available way to read client sockets, with or without TLS. Without the native
+ * addon, Node.js reads them. Call this before the first TLS handshake, because the addon can
+ * decrypt only connections that start after this call.
  */
 export function clientReading(addon: NativeAddon | undefined): StartReading {
   const batch = addon && new SocketBatch(addon);

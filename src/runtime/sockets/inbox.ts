@@ -2,7 +2,10 @@ import type { Socket } from 'node:net';
 
 const nothing = Buffer.alloc(0);
 
-/** The bytes of one connection between their arrival and `receive`. They leave in their order, and not during a pause. */
+/**
+ * Buffers a connection's incoming data until it is passed to `receive`. Data is delivered in order,
+ * and never while paused.
+ */
 export class Inbox {
   readonly #socket: Socket;
   readonly #receive: (bytes: Buffer) => void;
@@ -26,26 +29,35 @@ export class Inbox {
     this.#isPaused = true;
   }
 
-  /** Bytes that wait are delivered in the next turn: the caller may be in the middle of a request. */
+  /**
+   * Resumes delivery. Buffered data is delivered in the next turn, because the caller may be in the
+   * middle of a request.
+   */
   resume(): void {
     this.#isPaused = false;
     if (this.#bytes !== undefined) setImmediate(() => this.deliver());
   }
 
-  /** Calls `receive` with the bytes that wait, unless there is a pause or the socket is destroyed. */
+  /**
+   * Passes the buffered data to `receive`, unless the inbox is paused or the socket is destroyed.
+   */
   deliver(): void {
     if (this.#bytes === undefined || this.#isPaused || this.#socket.destroyed) return;
     this.#receive(this.take());
   }
 
-  /** Returns the bytes that wait, which may be none. `receive` does not get them. */
+  /** Removes and returns the buffered data, which may be empty, without passing it to `receive`. */
   take(): Buffer {
     const bytes = this.#bytes ?? nothing;
     this.#bytes = undefined;
     return bytes;
   }
 
-  /** The result of `Reading.readNow`. @param isOpen more bytes may come */
+  /**
+   * Removes and returns the buffered data, as `Reading.readNow` does. Returns undefined if there is
+   * none and the connection has closed.
+   * @param isOpen whether more data may arrive
+   */
   takeNow(isOpen: boolean): Buffer | undefined {
     return isOpen || this.#bytes !== undefined ? this.take() : undefined;
   }

@@ -6,18 +6,20 @@ const nothing = Buffer.alloc(0);
 const scratch = Buffer.alloc(4096);
 
 /**
- * Reads the bytes that have arrived on a socket, without waiting for the event loop. Returns an empty buffer when nothing
- * has arrived, and undefined when the client has closed the connection. During a long statement the server notices in this
- * way that the client interrupts it or has gone.
+ * Polls a socket without going through the event loop. Returns an empty buffer if no data is
+ * available, or undefined if the client has closed the connection. This is how the server notices
+ * an interrupt or a disconnect during a long statement.
  *
- * The result is also empty when the socket is paused, since it may then hold earlier bytes, and when Node does not tell the
- * descriptor. In these cases only its deadline ends a statement.
+ * The result is also empty if the socket is paused, since the stream may hold earlier data, or if
+ * Node.js does not expose the descriptor. In those cases, an interrupt goes unnoticed, and only a
+ * timeout can stop the statement.
  */
 export function readNow(socket: Socket): Buffer | undefined {
   const descriptor = descriptorOf(socket);
   if (descriptor === undefined || socket.isPaused() || socket.readableLength > 0) return nothing;
   try {
-    // This never blocks: libuv makes its descriptors non-blocking. libuv does not get the bytes that are read here.
+    // This never blocks, because libuv's descriptors are non-blocking. libuv never sees the data
+    // that is read here.
     const count = readSync(descriptor, scratch, 0, scratch.length, null);
     return count === 0 ? undefined : Buffer.from(scratch.subarray(0, count));
   } catch (error) {

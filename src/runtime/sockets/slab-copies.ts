@@ -1,9 +1,9 @@
-/** Small copies share a slab of memory. One large allocation is cheaper than many small allocations. */
+/** Small copies share a slab, because one large allocation is cheaper than many small ones. */
 const slabBytes = 64 * 1024;
 let slab = Buffer.allocUnsafeSlow(slabBytes);
 let slabEnd = 0;
 
-/** Copies the bytes of `source` from `start` to `end`. The copy never changes. */
+/** Copies a range of `source`. The copy is never overwritten. */
 export function copyToSlab(source: Buffer, start: number, end: number): Buffer {
   const count = end - start;
   if (count > slabBytes / 4) return Buffer.from(source.subarray(start, end));

@@ -1,13 +1,14 @@
 import type { Socket } from 'node:net';
 
 /**
- * Node's object for an open socket. `socket._handle` is not a public interface, but Node 20 to 26 have it. All code that
- * reads sockets gets the handle from this file. On a release without it sockets are read through Node's stream.
+ * The internal handle of an open socket. `socket._handle` is not a public API, but exists in
+ * Node.js 20 to 26. All code that reads sockets gets the handle through this file. On a release
+ * without it, sockets are read through their streams.
  */
 export interface SocketHandle {
-  /** Exists when Node can read into memory of the caller. */
+  /** Present if Node.js can read into a caller-supplied buffer. */
   readonly useUserBuffer?: unknown;
-  /** The file descriptor. -1: the socket is closed. */
+  /** The file descriptor, or -1 if the socket is closed. */
   readonly fd?: number;
 }
 
@@ -15,15 +16,18 @@ interface Inside {
   _handle?: SocketHandle | null;
 }
 
-/** The file descriptor of a socket. Undefined when the socket is closed, or when Node does not tell. */
+/**
+ * Returns a socket's file descriptor, or undefined if the socket is closed or Node.js does not
+ * expose it.
+ */
 export function descriptorOf(socket: Socket): number | undefined {
   const descriptor = (socket as unknown as Inside)._handle?.fd ?? -1;
   return descriptor < 0 ? undefined : descriptor;
 }
 
 /**
- * Takes the handle away from `socket`, which cannot be used any more. Undefined: Node cannot read this socket into memory of
- * the caller. Then `socket` is unchanged.
+ * Detaches and returns the handle of `socket`, which is unusable afterwards. If the handle cannot
+ * read into a caller-supplied buffer, returns undefined and leaves `socket` unchanged.
  */
 export function takeHandle(socket: Socket): SocketHandle | undefined {
   const inside = socket as unknown as Inside;
@@ -33,7 +37,7 @@ export function takeHandle(socket: Socket): SocketHandle | undefined {
   return handle;
 }
 
-/** Whether Node can read this socket into memory of the caller (the option `onread`). */
+/** Returns true if the handle can read into a caller-supplied buffer (the `onread` option). */
 export function canReadIntoMemory(handle: SocketHandle | null | undefined): handle is SocketHandle {
   return typeof handle?.useUserBuffer === 'function';
 }

@@ -1,11 +1,12 @@
 import type { Socket } from 'node:net';
 
 /**
- * The inside of Node's streams: `socket._handle` and `process.binding('stream_wrap')`. They are not public interfaces, but Node 20
- * to 26 have them. On a release without them the streams are used as they are.
+ * The internals of Node.js streams: `socket._handle` and `process.binding('stream_wrap')`. They are
+ * not public APIs, but exist in Node.js 20 to 26. On a release without them, ordinary streams are
+ * used.
  */
 
-/** One write. Node calls `oncomplete` when a write that had to wait has ended. */
+/** A single write. Node.js calls `oncomplete` when an asynchronous write finishes. */
 export interface WriteRequest {
   /** Keeps the bytes alive until they are written. */
   buffer?: Uint8Array | readonly Uint8Array[];
@@ -14,22 +15,25 @@ export interface WriteRequest {
 
 interface StreamBinding {
   readonly WriteWrap: new () => WriteRequest;
-  /** The results of the last call, at the indexes that follow. */
+  /**
+   * An array in which Node.js stores the results of the last stream operation. The two fields below
+   * are indexes into it.
+   */
   readonly streamBaseState: Int32Array;
   readonly kLastWriteWasAsync: number;
   readonly kReadBytesOrError: number;
 }
 
-/** Node's object for an open connection. The methods return 0, or a negative error number. */
+/** The internal handle of an open connection. Its methods return 0 or a negative errno. */
 export interface StreamHandle {
   writeBuffer(request: WriteRequest, bytes: Uint8Array): number;
   writev(request: WriteRequest, chunks: readonly Uint8Array[], allAreBuffers: true): number;
 }
 
-/** Undefined: this release of Node does not have it. */
+/** Undefined if this Node.js release lacks the binding. */
 export const binding = loadBinding();
 
-/** Undefined or null: the socket is closed. */
+/** Returns a socket's handle, which is undefined or null once the socket is closed. */
 export function handleOf(socket: Socket): StreamHandle | null | undefined {
   return (socket as unknown as { readonly _handle?: StreamHandle | null })._handle;
 }

@@ -2,18 +2,19 @@ import type { Socket } from 'node:net';
 import { binding, handleOf, type StreamHandle } from './stream-binding.ts';
 
 /**
- * Node's object for a connection with TLS. It encrypts and decrypts with OpenSSL. It is not a public interface, but Node 20 to 26 have
- * it. On a release without it TLS connections are used through their streams.
+ * The internal handle of a TLS connection, which encrypts and decrypts with OpenSSL. It is not a
+ * public API, but exists in Node.js 20 to 26. On a release without it, TLS connections use ordinary
+ * streams.
  */
 export interface TlsHandle extends StreamHandle {
-  /** Called when bytes were decrypted, or when the connection has ended. */
+  /** Called when data has been decrypted or the connection has ended. */
   onread: (this: TlsHandle, bytes?: ArrayBuffer) => void;
   useUserBuffer(buffer: Uint8Array): void;
   readStart(): number;
   readStop(): number;
-  /** Node's stream keeps here whether it reads. It calls `readStart` only when this is false. */
+  /** The stream's record of whether it is reading. It calls `readStart` only if this is false. */
   reading: boolean;
-  /** The connection below. */
+  /** The handle of the underlying connection. */
   readonly _parent: {
     readonly writeQueueSize: number;
     /** Closes the descriptor. */
@@ -21,7 +22,10 @@ export interface TlsHandle extends StreamHandle {
   };
 }
 
-/** Undefined: the connection has no TLS, or is closed, or this release of Node has no such handle. */
+/**
+ * Returns a socket's TLS handle, or undefined if the socket is plaintext or closed, or this Node.js
+ * release has no such handle.
+ */
 export function tlsHandleOf(socket: Socket): TlsHandle | undefined {
   const handle = handleOf(socket) as Partial<TlsHandle> | null | undefined;
   const { useUserBuffer, readStart, readStop, onread, _parent: parent } = handle ?? {};

@@ -18,20 +18,22 @@ import { type TlsHandle, tlsHandleOf } from './tls-handle.ts';
 const END_OF_STREAM = -4095;
 
 const nothing = Buffer.alloc(0);
-/** All connections share this memory: the decrypted bytes of one read are copied before the next read. */
+/** The buffer shared by all connections. Decrypted data is copied out before the next read. */
 const decrypted = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** The parts of the addon with which TLS connections are read together. */
+/** The parts of the addon needed to read TLS connections in a batch. */
 export interface TlsBatching {
   readonly batch: SocketBatch;
   readonly TlsRecords: NativeAddon['TlsRecords'];
 }
 
 /**
- * Starts to read a TLS connection whose handshake is over: see `StartReading`. Node's streams are left out, because their work costs more
- * than that of OpenSSL for a small request.
+ * Starts reading a TLS connection whose handshake is complete (see `StartReading`). This bypasses
+ * Node.js streams, whose overhead for a small request exceeds that of OpenSSL.
  *
- * Without `batching`, with TLS 1.2, and on a unix socket, Node reads and decrypts. Then `readNow` finds no bytes.
+ * Normally the native addon reads and decrypts the data. Node.js does so instead if `batching` is
+ * undefined, the connection uses TLS 1.2, or it runs over a Unix socket. In those cases, `readNow`
+ * cannot poll the socket.
  */
 export function readTls(
   batching: TlsBatching | undefined,
@@ -61,10 +63,10 @@ class TlsReading implements Reading, BatchMember {
   readonly socket: Socket;
   readonly #handle: TlsHandle;
   readonly #inbox: Inbox;
-  /** Undefined: Node reads the connection. */
+  /** Undefined if Node.js reads the connection. */
   #native: { readonly batched: BatchedSocket; readonly records: TlsRecords } | undefined;
   #isHandedOver = false;
-  /** The client sends nothing more. */
+  /** Whether the client has finished sending. */
   #hasEnded = false;
 
   constructor({ batching, socket, handle, receive }: TlsReadingDependencies) {
@@ -73,7 +75,9 @@ class TlsReading implements Reading, BatchMember {
     this.#inbox = new Inbox(socket, receive);
     const early = socket.read() as Buffer | null;
     if (early !== null) this.#inbox.add(early);
-    // In a batch, too, Node decrypts the records that it has read together with the end of the handshake.
+    // Install a callback for data that Node.js reads, even if the native addon is going to read
+    // this connection. Node.js still decrypts any records that arrived along with the end of the
+    // handshake.
     const readByStream = handle.onread;
     handle.useUserBuffer(decrypted);
     handle.onread = () => {
@@ -107,11 +111,15 @@ class TlsReading implements Reading, BatchMember {
     return this.#inbox.takeNow(isOpen);
   }
 
-  /** Gives the connection back to its stream. */
+  /**
+   * Hands the reading of this connection back to the ordinary Node.js stream, and returns the
+   * socket for use by a new owner.
+   */
   handOver(): Socket {
     this.#isHandedOver = true;
     this.#leaveBatch();
-    // The stream has asked for bytes once, and does not ask again before it gets some.
+    // Restart reading here, because the stream has already requested data once and will not ask
+    // again until it gets some.
     this.#start();
     this.socket.pause();
     const rest = this.#inbox.take();
@@ -146,8 +154,9 @@ class TlsReading implements Reading, BatchMember {
   }
 
   /**
-   * TLS delivers close_notify together with the requests before it. Those are answered first, as on
-   * a plain connection, where the end of the stream comes in a later turn, and never during a pause.
+   * Ends the stream in a later turn. TLS delivers close_notify together with the preceding
+   * requests, which must be handled first. This matches a plaintext connection, where the end of
+   * the stream arrives in a later turn and never while paused.
    */
   #endSoon(): void {
     this.#hasEnded = true;
@@ -169,7 +178,7 @@ class TlsReading implements Reading, BatchMember {
     if (!this.socket.push(bytes)) this.#stop();
   }
 
-  /** Takes the descriptor away from libuv, if the addon can read this connection. */
+  /** Takes over the descriptor from libuv, if the addon can read this connection. */
   #joinBatch({ batch, TlsRecords }: TlsBatching, socket: TLSSocket): void {
     const batched = batch.add(socket, this);
     if (batched === undefined) return;
@@ -182,7 +191,8 @@ class TlsReading implements Reading, BatchMember {
     }
     this.#handle.readStop();
     this.#handle.reading = true;
-    // The TLS socket or the socket below it may be destroyed. Both ways lead here.
+    // Hook the underlying handle's `close`, which runs whether the TLS socket or the raw socket is
+    // destroyed.
     const below = this.#handle._parent;
     const { close } = below;
     below.close = (closed) => {

@@ -11,7 +11,7 @@ import { instantiateWaSqlite } from '../../sql/engines/wa-sqlite.ts';
 import { WasmEngine } from '../../sql/engines/wasm-engine.ts';
 import { wallClockMs } from '../process/wall-clock.ts';
 
-/** The builds of SQLite that can be chosen. */
+/** The available builds of SQLite. */
 export const engineNames = ['sqlite-wasm', 'wa-sqlite'] as const;
 export type EngineName = (typeof engineNames)[number];
 
@@ -27,17 +27,23 @@ const host: EngineHost = {
   },
 };
 
-/** A compiled build of SQLite. Threads can pass it to each other, so that it is compiled once. */
+/**
+ * A compiled SQLite build. It can be passed between threads, so it needs to be compiled only once.
+ */
 export interface CompiledEngine {
   readonly module: WebAssembly.Module;
-  /** The JavaScript that belongs to wa-sqlite. Undefined for the official build. */
+  /** The JavaScript glue code of wa-sqlite. Undefined for the official build. */
   readonly glue: string | undefined;
 }
 
-/** Reads and compiles a build of SQLite. @throws UsageError when the package is not installed */
+/**
+ * Reads and compiles a SQLite build.
+ * @throws UsageError if the package is not installed
+ */
 export function compileEngine(name: EngineName): CompiledEngine {
   if (name === 'sqlite-wasm') {
-    // The build copies the file beside the compiled program.
+    // When running from source, sqlite3.wasm is loaded from its npm package. dqlited's build copies
+    // it next to the compiled program.
     const folder = import.meta.url.endsWith('.ts') ? '@sqlite.org/sqlite-wasm' : '.';
     return { module: compile(`${folder}/sqlite3.wasm`), glue: undefined };
   }
@@ -47,10 +53,12 @@ export function compileEngine(name: EngineName): CompiledEngine {
 }
 
 /**
- * The returned function makes an engine. Each call makes a new WebAssembly instance, so a failed engine can be replaced.
+ * Returns a factory for SQLite engines. Each call creates a new WebAssembly instance, so a failed
+ * engine can be replaced.
  *
- * @param openScratchFile see EngineHost
- * @throws UsageError when the package is not installed
+ * @param openScratchFile creates a file for temporary data that does not fit in memory. If
+ * undefined, all temporary data stays in memory
+ * @throws UsageError if the package of the SQLite build is not installed
  */
 export function loadEngine(
   engine: EngineName | CompiledEngine,

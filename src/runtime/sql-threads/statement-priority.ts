@@ -1,6 +1,7 @@
 /**
- * The nice value of SQL threads. Linux gives each thread a priority of its own, so small requests
- * and Raft go first. Other programs go first too: beside a busy thread of normal priority, a thread
- * gets a quarter of a CPU at this value, and would get 1.4 % at the lowest priority.
+ * The nice value of SQL threads. Linux applies it per thread, so small requests and Raft take
+ * precedence over long statements. The value is moderate because a higher one would also let other
+ * programs starve the statements: when competing with a busy thread of normal priority, an SQL
+ * thread gets a quarter of a CPU at this value, compared with 1.4% at the lowest priority.
  */
 export const statementPriority = 5;

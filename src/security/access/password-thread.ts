@@ -4,26 +4,35 @@ import { Worker } from 'node:worker_threads';
 import type { PasswordHash } from './password-hash.ts';
 import type { PasswordQuestion } from './password-worker.ts';
 
-/** The compiled file runs the compiled thread, the source runs the source. */
+/**
+ * Selects the worker's entry point: the TypeScript file when running from source, and the compiled
+ * file otherwise.
+ */
 const isSource = import.meta.url.endsWith('.ts');
 
-/** Read now, because an upgrade may have replaced the file when a password comes. */
+/**
+ * Read the worker's code at startup, because an upgrade may replace the file before the first login
+ * starts the thread.
+ */
 const program = isSource
   ? new URL('./password-worker.ts', import.meta.url)
   : readFileSync(new URL('./password-worker.cjs', import.meta.url), 'utf8');
 
-/** After this time without a new password the thread ends: it takes some megabytes. */
+/** The thread uses several megabytes, so it exits after being idle for this long. */
 const IDLE_MS = 30_000;
 
 /**
- * Compares passwords with their hashes, on a thread that runs when nothing else needs the processor. Somebody who tries passwords
- * does not make the requests of others slower.
+ * Verifies passwords on a low-priority thread, so that password guessing doesn't slow down other
+ * clients' requests.
  */
 export class PasswordThread {
   #worker: Worker | undefined;
   #idle: NodeJS.Timeout | undefined;
 
-  /** Whether this is the password. Call it again only after it has answered. Rejects when the thread fails. */
+  /**
+   * Resolves to true if the password matches the hash. Only one call may be in flight at a time.
+   * Rejects if the thread fails.
+   */
   readonly compare = async (password: string, { text: hash }: PasswordHash): Promise<boolean> => {
     clearTimeout(this.#idle);
     this.#worker ??= this.#start();
@@ -42,7 +51,7 @@ export class PasswordThread {
 
   #start(): Worker {
     const worker = new Worker(program, { name: 'passwords', eval: !isSource });
-    // `compare` reports the error.
+    // Just forget the failed worker here. `compare` reports the error to its caller.
     worker.on('error', () => {
       this.#worker = undefined;
     });

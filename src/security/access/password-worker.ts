@@ -2,13 +2,16 @@ import { parentPort } from 'node:worker_threads';
 import { system } from '../../native/system.ts';
 import { isPassword, parsePasswordHash } from './password-hash.ts';
 
-/** A password to compare with its hash. */
+/** A request to verify a password against its hash. */
 export interface PasswordQuestion {
   readonly password: string;
   readonly hash: string;
 }
 
-/** Requests come before passwords, but logins must not starve on a busy machine. */
+/**
+ * The thread's nice value. Requests take priority over password checks, but logins must not starve
+ * on a busy machine.
+ */
 const PRIORITY = 10;
 
 system.setThreadPriority(PRIORITY);

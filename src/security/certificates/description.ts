@@ -2,38 +2,38 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { COMMON_DNS_NAME } from './authority.ts';
 import type { Holder } from './holder.ts';
 
-/** What a certificate says. */
+/** The fields of a parsed certificate. */
 export interface CertificateDescription extends Holder {
   readonly isAuthority: boolean;
   readonly validUntil: Date;
-  /** The common name of the CA that has signed the certificate. */
+  /** The common name of the issuing CA. */
   readonly issuer: string;
-  /** SHA-256 of the certificate, in the form that `openssl x509 -fingerprint -sha256` prints. */
+  /** The SHA-256 fingerprint, formatted like the output of `openssl x509 -fingerprint -sha256`. */
   readonly fingerprint: string;
-  /** As PEM. */
+  /** The public key, in PEM format. */
   readonly publicKey: string;
 }
 
-/** The extended key usage of certificates that convince clients. */
+/** The OID of the `serverAuth` extended key usage. */
 const SERVER_USE = '1.3.6.1.5.5.7.3.1';
 
-/** Describes the certificates in a PEM text. Other parts of the text, such as keys, are ignored. */
+/** Parses the certificates in a PEM string. Other blocks, such as keys, are ignored. */
 export function describeCertificates(text: string): CertificateDescription[] {
   return splitCertificates(text).map((part) => describe(new X509Certificate(part)));
 }
 
-/** The certificates in a PEM text, each with a line feed behind it. */
+/** Splits a PEM string into its certificates, each terminated by a newline. */
 export function splitCertificates(text: string): string[] {
   const parts = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return parts.map((part) => `${part}\n`);
 }
 
-/** SHA-256 of a certificate in PEM form, in bytes. */
+/** Returns the raw SHA-256 fingerprint of a PEM certificate. */
 export function fingerprintOf(certificate: string): Buffer {
   return createHash('sha256').update(new X509Certificate(certificate).raw).digest();
 }
 
-/** The host names and IP addresses in a certificate, without the DNS name that all certificates have. */
+/** Returns the host names and IP addresses in a certificate, excluding `COMMON_DNS_NAME`. */
 export function hostsIn({
   subjectAltName = '',
 }: Pick<X509Certificate, 'subjectAltName'>): string[] {
@@ -47,7 +47,8 @@ function describe(certificate: X509Certificate): CertificateDescription {
   return {
     name: commonNameIn(certificate.subject),
     hosts: hostsIn(certificate),
-    // Without the extension, a certificate may be used for everything.
+    // A certificate without the extended key usage extension is valid for any purpose, including
+    // server authentication.
     isServer: certificate.keyUsage?.includes(SERVER_USE) ?? true,
     isAuthority: certificate.ca,
     validUntil: new Date(certificate.validTo),
@@ -57,7 +58,10 @@ function describe(certificate: X509Certificate): CertificateDescription {
   };
 }
 
-/** The common name in the subject of a certificate. The whole subject when it has none. */
+/**
+ * Extracts the common name from a distinguished name. Falls back to the whole distinguished name if
+ * it has no CN.
+ */
 export function commonNameIn(distinguishedName: string): string {
   return /^CN=(.*)$/m.exec(distinguishedName)?.[1] ?? distinguishedName.replaceAll('\n', ', ');
 }

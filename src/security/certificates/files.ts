@@ -1,9 +1,15 @@
 import { chmod, rename, writeFile } from 'node:fs/promises';
 
-/** The files in the directory of a server or a client. Kubernetes uses the same names in its TLS secrets. */
+/**
+ * The file names in the certificate directory of a server or client. They match the keys of a
+ * Kubernetes TLS secret.
+ */
 export const fileNames = { certificate: 'tls.crt', key: 'tls.key', authority: 'ca.crt' } as const;
 
-/** Writes a private key, which only its owner can read. @returns false when the file exists already */
+/**
+ * Writes a private key that only its owner can read.
+ * @returns false if the file already exists
+ */
 export async function writeKey(path: string, key: string): Promise<boolean> {
   try {
     await writeFile(path, key, { mode: 0o600, flag: 'wx' });
@@ -15,7 +21,7 @@ export async function writeKey(path: string, key: string): Promise<boolean> {
   return true;
 }
 
-/** Writes a file so that readers find the old or the new content, and nothing between. */
+/** Replaces a file atomically, so that readers see either the old or the new contents. */
 export async function replaceFile(path: string, text: string): Promise<void> {
   await writeFile(`${path}.new`, text);
   await rename(`${path}.new`, path);

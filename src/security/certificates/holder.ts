@@ -1,29 +1,32 @@
 import { isIP } from 'node:net';
 
-/** The holder of a certificate. */
+/** The server or client to which a certificate is issued. */
 export interface Holder {
-  /** The common name: the access file knows the holder by it. */
+  /** The common name, which identifies the holder in the access file. */
   readonly name: string;
-  /** Host names and IP addresses of a server. A client has none. */
+  /** A server's host names and IP addresses. Empty for a client. */
   readonly hosts: readonly string[];
-  /** Only the certificate of a server convinces clients. So a client cannot pretend to be a server. */
+  /**
+   * Only server certificates are valid for server authentication, so a client cannot impersonate a
+   * server.
+   */
   readonly isServer: boolean;
 }
 
-/** The common name of all servers. Their hosts tell them apart. */
+/** The common name shared by all servers. Their certificates differ in the hosts that they list. */
 export const SERVER_NAME = 'server';
 
-/** The holder of a certificate for a server. */
+/** Describes the holder of a server certificate. */
 export function serverOn(hosts: readonly string[]): Holder {
   return { name: SERVER_NAME, hosts, isServer: true };
 }
 
-/** The holder of a certificate for a user or a program. */
+/** Describes the holder of a client certificate, which may be a user or a program. */
 export function clientNamed(name: string): Holder {
   return { name, hosts: [], isServer: false };
 }
 
-/** Whether a certificate can name this host. */
+/** Returns true if `text` is a host name or IP address that can appear in a certificate. */
 export function isHostName(text: string): boolean {
   return isIP(text) !== 0 || (text.length <= 253 && /^[\w-]+(\.[\w-]+)*$/.test(text));
 }

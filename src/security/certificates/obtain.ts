@@ -6,9 +6,10 @@ import { fileNames, replaceFile, writeKey } from './files.ts';
 import type { JoinToken } from './token.ts';
 
 /**
- * Gets a certificate for a token, and writes it into `directory` with the certificate of the CA. A key that is there is used
- * again, so this can be repeated when the answer was lost, and renews a certificate.
- * @throws Failure when the token is refused, or nobody answers
+ * Redeems a token for a certificate, and writes it to `directory` along with the CA certificate. An
+ * existing key is reused, so the call can be retried after a lost response, and can also renew a
+ * certificate.
+ * @throws Failure if the token is rejected or the server is unreachable
  */
 export async function obtainCertificate(
   directory: string,

@@ -1,36 +1,43 @@
 import { createHash } from 'node:crypto';
 
 /**
- * Everything that a new server needs to get its certificate. The text form is one word, which begins with `TOKEN_PREFIX`.
+ * Everything that a new server needs to obtain its certificate. It is serialized as a single word
+ * that starts with `TOKEN_PREFIX`.
  */
 export interface JoinToken {
-  /** The server that has made the token. */
+  /** The address of the server that issued the token. */
   readonly address: string;
-  /** SHA-256 of the certificate of the CA, by which the new server knows that it speaks with the cluster. 32 bytes. */
+  /**
+   * The SHA-256 fingerprint (32 bytes) of the CA certificate, with which the new server
+   * authenticates the cluster.
+   */
   readonly authority: Buffer;
-  /** Names the invitation. It is no secret. 8 bytes. */
+  /** Identifies the invitation (8 bytes). It is not secret. */
   readonly id: Buffer;
-  /** 16 random bytes. */
+  /** The secret that authenticates the new server (16 random bytes). */
   readonly secret: Buffer;
 }
 
-/** No address begins like this. */
+/** No address starts with this prefix, so tokens and addresses cannot be confused. */
 const TOKEN_PREFIX = 'dqlited-join:';
 
 const lengths = { check: 4, authority: 32, id: 8, secret: 16 } as const;
 
-/** Whether a text was meant to be a token. */
+/** Returns true if `text` has the token prefix, whether or not the rest is valid. */
 export function isToken(text: string): boolean {
   return text.startsWith(TOKEN_PREFIX);
 }
 
-/** The text form of a token. */
+/** Serializes a token, including a checksum. */
 export function formatToken({ address, authority, id, secret }: JoinToken): string {
   const content = Buffer.concat([authority, id, secret, Buffer.from(address)]);
   return TOKEN_PREFIX + Buffer.concat([checkOf(content), content]).toString('base64url');
 }
 
-/** Reads the text form. Undefined when a part is missing or was changed, as after an incomplete copy. */
+/**
+ * Parses a token. Returns undefined if the checksum doesn't match, for example after an incomplete
+ * copy and paste.
+ */
 export function parseToken(text: string): JoinToken | undefined {
   const bytes = Buffer.from(text.slice(TOKEN_PREFIX.length), 'base64url');
   const [check, content] = [bytes.subarray(0, lengths.check), bytes.subarray(lengths.check)];

@@ -6,9 +6,9 @@ import type { HttpTls } from './http-tls.ts';
 import type { ServerTls, ServerTlsOptions } from './server-tls.ts';
 
 /**
- * Reads the certificates of a server. Undefined when its settings name none. The code for TLS is loaded only when it is needed,
- * because it takes time and memory.
- * @throws UsageError when the files cannot be used
+ * Loads a server's certificates, or returns undefined if none are configured. The TLS code is
+ * imported on demand to save startup time and memory.
+ * @throws UsageError if the files are unreadable or invalid
  */
 export async function openTls(
   settings: TlsSettings,
@@ -21,7 +21,7 @@ export async function openTls(
   return ServerTls.open({ files, required: settings.tls !== 'optional', audit, logger });
 }
 
-/** The same for the certificate of --http. */
+/** Like `openTls`, but for the certificate of the --http address. */
 export async function openHttpTls(
   { httpTlsCert: cert, httpTlsKey: key }: Pick<Settings, 'httpTlsCert' | 'httpTlsKey'>,
   audit: ServerTlsOptions['audit'],

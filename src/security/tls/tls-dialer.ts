@@ -4,20 +4,22 @@ import { refusesTls } from '../../../packages/client/src/tls-errors.ts';
 import { connectTo } from '../../native/endpoints.ts';
 import type { TlsCredentials } from './credentials.ts';
 
-/** How `TlsDialer` connects. */
 export interface TlsDialerOptions extends TlsDialSettings {
-  /** Never connect in plain text: the value `required` of --tls. */
+  /** True for `--tls required`, which forbids falling back to plaintext. */
   readonly required: boolean;
 }
 
 /**
- * Connects to servers with TLS. If TLS is optional, it also connects to servers that do not speak TLS yet: the attempt after a
- * failed handshake is in plain text.
+ * Dials servers over TLS. If TLS is optional, a failed handshake makes the next attempt use
+ * plaintext, so that servers without TLS remain reachable.
  */
 export class TlsDialer {
   readonly #options: TlsDialerOptions;
   #dialSecure: Dial;
-  /** Servers that have hung up during the last handshake. */
+  /**
+   * The servers that closed the connection during the most recent TLS handshake. They presumably do
+   * not support TLS, so the next attempt uses plaintext.
+   */
   readonly #withoutTls = new Set<string>();
 
   constructor(credentials: TlsCredentials, options: TlsDialerOptions) {
@@ -25,17 +27,17 @@ export class TlsDialer {
     this.#dialSecure = dialWithTls(connectTo, credentials, options);
   }
 
-  /** Uses other credentials for new connections. */
+  /** Switches to new credentials for future connections. */
   use(credentials: TlsCredentials): void {
     this.#dialSecure = dialWithTls(connectTo, credentials, this.#options);
   }
 
-  /** Starts to connect: see `Dial` of the client library. */
+  /** Starts connecting. See `Dial` in the client library. */
   readonly dial: Dial = (endpoint, options) => {
     const server = JSON.stringify(endpoint);
     if (this.#withoutTls.has(server)) {
       const socket = connectTo(endpoint, options);
-      // The server may have been started again, and speak only TLS now.
+      // The server may have been restarted with TLS required, so try TLS again next time.
       const forget = (): void => void this.#withoutTls.delete(server);
       return socket.once('end', forget).once('error', forget);
     }

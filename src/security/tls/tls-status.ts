@@ -1,14 +1,14 @@
 import type { TlsFiles } from '../../operations/settings/tls-files.ts';
 
-/** The certificate of a server. */
+/** The state of a server's certificate, as shown in its status. */
 export type TlsStatus = {
-  /** The server refuses connections in plain text. */
+  /** Whether the server rejects plaintext connections. */
   readonly required: boolean;
   /** The common name. */
   readonly name: string;
-  /** In the form of ISO 8601. */
+  /** The expiry time, in ISO 8601 format. */
   readonly validUntil: string;
-  /** How many days the certificate is still valid. Negative when it has expired. */
+  /** The number of days until the certificate expires. Negative once it has expired. */
   readonly daysLeft: number;
   readonly files: TlsFiles;
 };

@@ -3,7 +3,10 @@ import type { X509Certificate } from 'node:crypto';
 /** Bounds the search for a path. No real client sends this many certificates. */
 const MAX_PRESENTED = 32;
 
-/** The certificate of a peer, followed by the others that it sent in its handshake. */
+/**
+ * Returns a peer's leaf certificate, followed by the other certificates that it presented in the
+ * handshake.
+ */
 export function presentedChain(leaf: X509Certificate): X509Certificate[] {
   const chain: X509Certificate[] = [];
   for (let next: X509Certificate | undefined = leaf; next; next = next.issuerCertificate) {
@@ -14,13 +17,13 @@ export function presentedChain(leaf: X509Certificate): X509Certificate[] {
 }
 
 /**
- * The path from the first certificate of `presented` to a trusted root, or undefined if there is
- * none. Node.js does not expose the chain that OpenSSL verified, so this retraces it: every step is
- * a signature, and the path ends at a self-signed certificate in `authorities`. Of several paths,
- * as with a cross-signed CA, the one that lasts longest counts. A certificate that the peer merely
- * sends along counts for nothing.
+ * Returns the path from the first certificate of `presented` to a trusted root, or undefined if
+ * there is none. Node.js does not expose the chain that OpenSSL verified, so this reconstructs it:
+ * each certificate must be signed by the next, and the path must end at a self-signed certificate
+ * in `authorities`. If there are several paths, as with a cross-signed CA, the one that expires
+ * last is chosen. Presented certificates that are not on the path are ignored.
  *
- * It does not replace the handshake's verification, which also checks purposes and constraints.
+ * This does not replace the handshake's verification, which also checks purposes and constraints.
  */
 export function trustPath(
   presented: readonly X509Certificate[],
@@ -29,7 +32,9 @@ export function trustPath(
   return bestPath(presented, authorities, (last) => isRoot(last, authorities));
 }
 
-/** Whether one of `authorities`, be it a root or not, is on the path of the first certificate. */
+/**
+ * Returns true if the first certificate chains to one of `authorities`, which need not be a root.
+ */
 export function reachesAuthority(
   presented: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
@@ -37,7 +42,10 @@ export function reachesAuthority(
   return bestPath(presented, authorities, (last) => isAmong(last, authorities)) !== undefined;
 }
 
-/** Always extends the path that expires last, so the first one that reaches an end is the best. */
+/**
+ * Performs a best-first search. It always extends the path that expires last, so the first complete
+ * path is the best one.
+ */
 function bestPath(
   presented: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
@@ -64,12 +72,15 @@ function isRoot(certificate: X509Certificate, authorities: readonly X509Certific
   return certificate.subject === certificate.issuer && isAmong(certificate, authorities);
 }
 
-/** When the first of these certificates expires, in milliseconds since 1970. */
+/** Returns the earliest expiry among these certificates, in milliseconds since the epoch. */
 export function earliestExpiry(certificates: readonly X509Certificate[]): number {
   return Math.min(...certificates.map(({ validTo }) => Date.parse(validTo)));
 }
 
-/** A CA that was reissued with the same key may be listed twice, and its newer certificate counts. */
+/**
+ * Sorts certificates by expiry, latest first. A CA that was reissued with the same key may be
+ * listed twice, and its newer certificate should take precedence.
+ */
 function latestFirst(certificates: readonly X509Certificate[]): X509Certificate[] {
   return certificates.toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo));
 }

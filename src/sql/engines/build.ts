@@ -1,7 +1,9 @@
 import type { StackGuard } from './stack-guard.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
-/** The functions of SQLite's C interface that this server uses and that have no 64-bit integers. */
+/**
+ * The functions of SQLite's C API that this server uses, except those involving 64-bit integers.
+ */
 export const apiNames = [
   'sqlite3_initialize',
   'sqlite3_malloc',
@@ -57,12 +59,15 @@ export const apiNames = [
   'sqlite3_declare_vtab',
 ] as const;
 
-/** These functions of a build. A returned pointer may be negative: convert it with `>>> 0`. */
+/**
+ * A build's implementations of `apiNames`. Returned pointers may be negative, so convert them with
+ * `>>> 0`.
+ */
 export type SqliteApi = Readonly<
   Record<(typeof apiNames)[number], (...parameters: number[]) => number>
 >;
 
-/** The functions of SQLite's C interface with which this server adds SQL functions and table-valued functions. */
+/** The C API functions that this server uses to add SQL functions and table-valued functions. */
 export const extensionNames = [
   'sqlite3_create_function',
   'sqlite3_create_window_function',
@@ -88,7 +93,7 @@ interface WideExtensionApi {
   sqlite3_result_int64(context: number, value: bigint): void;
 }
 
-/** These functions of a build. */
+/** A build's implementations of `extensionNames`. */
 export type ExtensionApi = WideExtensionApi &
   Readonly<
     Record<
@@ -97,29 +102,40 @@ export type ExtensionApi = WideExtensionApi &
     >
   >;
 
-/** A running instance of SQLite in WebAssembly. Hides the differences between the builds. */
+/**
+ * A running WebAssembly instance of SQLite. This interface hides the differences between builds.
+ */
 export interface SqliteBuild {
-  /** Name and SQLite version: "sqlite-wasm 3.55.0". */
+  /** The build name and SQLite version, such as "sqlite-wasm 3.55.0". */
   readonly name: string;
   readonly api: SqliteApi;
-  /** Undefined: the table of functions cannot grow, so the build gets no SQL functions of this server. */
+  /**
+   * The API for adding SQL functions. Undefined if this build's WebAssembly function table cannot
+   * grow, in which case the SQL functions that the server adds are unavailable.
+   */
   readonly extensions: ExtensionApi | undefined;
   readonly memory: WasmMemory;
-  /** The table of functions that SQLite calls by pointer. */
+  /** The table through which SQLite calls function pointers. */
   readonly table: WebAssembly.Table;
   readonly stackGuard: StackGuard;
-  /** SQLite was compiled with `SQLITE_ENABLE_BATCH_ATOMIC_WRITE`: the VFS can write several pages atomically. */
+  /**
+   * True if SQLite was compiled with `SQLITE_ENABLE_BATCH_ATOMIC_WRITE`, which lets the VFS write
+   * several pages atomically.
+   */
   readonly batchAtomic: boolean;
-  /** Makes functions of a WebAssembly module callable from C, and returns their pointers. Without `extensions`, call it only once. */
+  /**
+   * Makes WebAssembly functions callable from C, and returns their pointers. In a build whose
+   * function table cannot grow (`extensions` is undefined), this may be called only once.
+   */
   install<Name extends string>(
     functions: Readonly<Record<Name, WebAssembly.ExportValue>>,
   ): Readonly<Record<Name, number>>;
-  /** `sqlite3_db_config` with one integer. */
+  /** Calls `sqlite3_db_config` with one integer argument. */
   configure(connection: number, option: number, value: number): void;
   bindInteger(statement: number, index: number, value: bigint): number;
   columnInteger(statement: number, column: number): bigint;
   lastInsertRowid(connection: number): bigint;
   changes(connection: number): bigint;
-  /** A pointer to the declared type of a column; 0 when there is none. */
+  /** Returns a pointer to a column's declared type, or 0 if it has none. */
   columnDeclaredType(statement: number, column: number): number;
 }

@@ -6,12 +6,15 @@ import type { PlaceholderModule } from './placeholder-module.ts';
 import { instantiate } from './small-modules.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
-/** The milliseconds from the start of SQLite's clock (noon on 24 November 4714 BC, in Greenwich) to 1970. */
+/**
+ * The milliseconds from SQLite's Julian day epoch (noon in Greenwich on 24 November 4714 BC) to the
+ * Unix epoch.
+ */
 const julianMsOf1970 = 210_866_760_000_000;
 
 /**
- * Gets the arguments of each authorizer callback that allows its action, and returns false to deny
- * it after all. `connection` is the `sqlite3 *`.
+ * Called with the arguments of each authorizer callback whose action was allowed. Returning false
+ * overrides that decision and denies the action. `connection` is the `sqlite3 *`.
  */
 export type CompileWatcher = (
   connection: number,
@@ -24,8 +27,9 @@ export type CompileWatcher = (
 type Callback = (...parameters: number[]) => number;
 
 /**
- * The functions that SQLite calls: those of `sqlite3_vfs`, `sqlite3_io_methods` and `sqlite3_module`, the authorizer and the progress handler.
- * callbacks.wat has their types.
+ * Creates the callbacks that SQLite invokes: the methods of `sqlite3_vfs`, `sqlite3_io_methods` and
+ * `sqlite3_module`, the authorizer, and the progress handler. Their signatures are declared in
+ * callbacks.wat.
  */
 export function callbacksFor(
   vfs: Vfs,
@@ -39,7 +43,7 @@ export function callbacksFor(
   const callbacks = {
     xOpen: (_vfs, _name, file, flags, flagsTarget) => {
       const code = vfs.open(file, flags);
-      // SQLite calls xClose only for a file with this pointer.
+      // SQLite calls xClose only if the file's methods pointer is set.
       memory.writeInt32(file, code === resultCode.ok ? ioMethods : 0);
       if (flagsTarget !== 0) memory.writeInt32(flagsTarget, flags);
       return code;
@@ -63,7 +67,7 @@ export function callbacksFor(
 function fileSystemCallbacks(vfs: Vfs, memory: WasmMemory, host: EngineHost) {
   return {
     xDelete: () => resultCode.ok,
-    // No file exists: SQLite looks here for journals of an earlier process.
+    // SQLite uses this to look for journals left by an earlier process. Report that no file exists.
     xAccess: (_vfs, _name, _flags, target) => {
       memory.writeInt32(target, 0);
       return resultCode.ok;

@@ -1,29 +1,43 @@
 import type { StopCheck } from '../engine.ts';
 import { allocationsPerCheck } from './stack-guard.ts';
 
-/** The most that the main thread spends on a text that an SQL thread could compile. */
+/**
+ * The maximum number of allocations for compiling a statement on the main thread. It applies only
+ * if an SQL thread is available to compile the statement instead.
+ */
 export const briefAllocations = 100_000;
-/** No statement gets more, apart from what its own length accounts for. */
+/**
+ * The hard limit on the allocations for compiling any statement. An allowance proportional to the
+ * statement's length is added to it.
+ */
 export const maxAllocations = 2_000_000;
 const allocationsPerByte = 4;
 
-/** Why the budget has refused memory. */
+/** Why the budget refused an allocation. */
 export type CompileRefusal = 'stopped' | 'exhausted';
 
 /**
- * Bounds the compilation of a statement. Views and table expressions can double it at each level,
- * and SQLite calls no progress handler while it expands them. It does allocate, so the budget
- * counts allocations, and ends the compilation by refusing one.
+ * Bounds the work of compiling a statement. Views and common table expressions can double a
+ * statement's size at each level of nesting, and SQLite does not call the progress handler while it
+ * expands them. It does allocate memory, however, so the budget counts allocations and aborts the
+ * compilation by making one fail.
  */
 export class CompileBudget {
-  /** Undefined while no statement of a client is being compiled. */
+  /**
+   * The progress handler of the statement being compiled. Undefined unless that is a client's
+   * statement.
+   */
   #shouldStop: StopCheck | undefined;
   #allocations = 0;
   #limit = 0;
   #outlastsProgress = false;
   #refusal: CompileRefusal | undefined;
 
-  /** @param shouldStop undefined for the server's own SQL, which has no budget */
+  /**
+   * Starts a budget for compiling one statement.
+   * @param shouldStop the statement's progress handler. Undefined for the server's internal SQL,
+   * which has no budget
+   */
   begin(shouldStop: StopCheck | undefined, allocations: number, textBytes: number): void {
     this.#shouldStop = shouldStop;
     this.#allocations = 0;
@@ -33,8 +47,10 @@ export class CompileBudget {
   }
 
   /**
-   * A change of the schema begins to run. SQLite checks generated columns and views by compiling
-   * queries of its own, at any point of the statement and without calling the authorizer.
+   * Starts a compilation budget that lasts for the whole run of a schema change. It is needed
+   * because SQLite validates generated columns and views by compiling internal queries. It may do
+   * so at any point in the statement, and does not call the authorizer, so the server cannot tell
+   * when such a compilation starts.
    */
   beginSchemaChange(shouldStop: StopCheck | undefined): void {
     this.begin(shouldStop, maxAllocations, 0);
@@ -42,19 +58,25 @@ export class CompileBudget {
   }
 
   /**
-   * A running statement is being compiled again, because the schema has changed. Its end is not
-   * visible, so there is no limit: the statement only gets the chance to move to an SQL thread.
+   * Called when a schema change makes SQLite recompile a running statement. There is no way to
+   * detect the end of that compilation, so no allocation limit applies. The budget then serves only
+   * to move the statement to an SQL thread if compiling takes long.
    */
   beginAgain(shouldStop: StopCheck | undefined): void {
     if (this.#shouldStop === undefined) this.begin(shouldStop, Number.POSITIVE_INFINITY, 0);
   }
 
-  /** SQLite is loading the schema, whose size does not count against the statement. */
+  /**
+   * Resets the allocation count while SQLite loads the schema, so that a large schema is not
+   * charged to the statement.
+   */
   restart(): void {
     this.#allocations = 0;
   }
 
-  /** The statement is running, so what was being compiled for it is finished. */
+  /**
+   * Called when the statement makes progress, which shows that any compilation for it has finished.
+   */
   progressed(): void {
     if (this.#outlastsProgress) this.restart();
     else this.end();
@@ -64,7 +86,7 @@ export class CompileBudget {
     this.#shouldStop = undefined;
   }
 
-  /** The allocator calls this regularly. */
+  /** Called periodically by the allocator. Returns true if the allocation must fail. */
   refuses(): boolean {
     if (this.#shouldStop === undefined) return false;
     this.#allocations += allocationsPerCheck;

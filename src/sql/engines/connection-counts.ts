@@ -1,16 +1,18 @@
 import type { Counts } from '../engine.ts';
 import type { SqliteBuild } from './build.ts';
 
-/** SQLite's structure for a connection (`struct sqlite3`) is not longer than this. */
+/** An upper bound on the size of `struct sqlite3`. */
 const structBytes = 1024;
 
-/** A number that no connection counts up to. */
+/** A sentinel value that no real counter reaches. */
 const probe = 0x6d61_726b_6564_2121n;
 
 /**
- * Reads and sets the counts of a connection. A session must see what its last statement has changed, also when another
- * connection has run the statement. SQLite has no interface for that, so the place of each number in the connection's memory is
- * found once: a place whose content SQLite's own function returns. The total of all changes stands behind the last changes.
+ * Reads and writes a connection's change counters. A session must see the counts of its last
+ * statement even if another connection ran it. SQLite has no API to set them, so each counter's
+ * offset in `struct sqlite3` is found once, by writing a sentinel at each candidate offset and
+ * checking whether SQLite's getter returns it. The counter behind `total_changes()` is stored
+ * directly after the one behind `changes()`.
  */
 export class ConnectionCounts {
   readonly #build: SqliteBuild;

@@ -3,11 +3,15 @@ import { type BuiltInFunction, placeOf } from './function-places.ts';
 import { instantiate } from './small-modules.ts';
 import { valueFlag, valueLayout } from './value-layout.ts';
 
-/** An SQL function that goes one level deeper on the stack for each of some characters in its arguments. */
+/**
+ * An SQL function that recurses once for each occurrence of certain characters in its arguments.
+ */
 interface DeepFunction extends BuiltInFunction {
-  /** The first argument that counts; from there on every second one does. */
+  /**
+   * The index of the first argument to check. Every second argument from there on is checked too.
+   */
   readonly firstArgument: number;
-  /** The characters. */
+  /** The characters that each add a level of recursion. */
   readonly levels: string;
   readonly maxLevels: number;
   readonly refusal: string;
@@ -15,7 +19,8 @@ interface DeepFunction extends BuiltInFunction {
 
 const deepFunctions: readonly DeepFunction[] = [
   {
-    // GLOB is the same function in C. 5600 wildcards exhaust the stack of the JavaScript engine.
+    // The guard for LIKE also covers GLOB, which shares the same C function. The limit of 4000
+    // wildcards leaves a margin below the 5600 that overflow the JavaScript stack.
     name: 'like',
     argumentCount: 2,
     firstArgument: 0,
@@ -24,7 +29,9 @@ const deepFunctions: readonly DeepFunction[] = [
     refusal: 'LIKE or GLOB pattern too complex: more than 4000 wildcards',
   },
   {
-    // json_insert is the same function in C. SQLite reads no JSON that is deeper.
+    // The guard for json_set also covers json_insert, which shares the same C function. The limit
+    // of 1000 path levels rejects nothing useful, because SQLite cannot parse more deeply nested
+    // JSON anyway.
     name: 'json_set',
     argumentCount: -1,
     firstArgument: 1,
@@ -35,8 +42,9 @@ const deepFunctions: readonly DeepFunction[] = [
 ];
 
 /**
- * Ends calls of SQL functions that go too deep but ask for no memory on their way, so that the stack guard cannot end
- * them. Takes the place of each function in the table through which SQLite calls it. False: one was not found.
+ * Guards the SQL functions that can recurse deeply without allocating, which the stack guard cannot
+ * catch. Each function's entry in the function table is replaced by a wrapper that rejects such
+ * calls. Returns false if any of the functions was not found.
  */
 export function guardFunctions(build: SqliteBuild): boolean {
   const { memory, table } = build;
@@ -49,7 +57,8 @@ export function guardFunctions(build: SqliteBuild): boolean {
       memory: memory.shared,
       run: table.get(place),
       firstArgument: deep.firstArgument,
-      // A short argument cannot have many levels.
+      // Each level takes at least one character, so an argument of at most `maxLevels` bytes cannot
+      // exceed the limit and needs no check.
       shortBytes: deep.maxLevels,
       refuses: refuserOf(build, deep),
     });
@@ -58,7 +67,10 @@ export function guardFunctions(build: SqliteBuild): boolean {
   return found;
 }
 
-/** Counts the levels of one argument. Returns 1 when there are too many, and the failure is told to SQLite. */
+/**
+ * Creates a callback that counts the recursion levels in one argument. If there are too many, it
+ * reports an error to SQLite and returns 1.
+ */
 function refuserOf({ api, memory }: SqliteBuild, { levels, maxLevels, refusal }: DeepFunction) {
   const message = memory.permanentCString(refusal);
   const characters = new Set(Buffer.from(levels));

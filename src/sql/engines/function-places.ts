@@ -1,23 +1,25 @@
 import type { WasmMemory } from './wasm-memory.ts';
 
 /**
- * Where SQLite describes a built-in function: fields of its `FuncDef` (sqlite.org/src, sqliteInt.h). No public interface
- * promises this layout, nor that of values.
+ * The field offsets of `FuncDef`, SQLite's descriptor for a built-in function (sqlite.org/src,
+ * sqliteInt.h). Like the layout of values, this is not part of any public API.
  */
 const functionLayout = { argumentCountAt: 0, flagsAt: 4, functionAt: 16, nameAt: 32 } as const;
 const builtInFlag = 0x80_0000;
 
-/** SQLite's constants end before this address. */
+/** An upper bound on the addresses of SQLite's static data. */
 const constantsEnd = 256 * 1024;
 
-/** A function that is built into SQLite. */
 export interface BuiltInFunction {
   readonly name: string;
-  /** As SQLite declares it: -1 for any number. */
+  /** The argument count as declared by SQLite, or -1 for a variadic function. */
   readonly argumentCount: number;
 }
 
-/** The place of an SQL function in the function table. */
+/**
+ * Returns the index of a built-in SQL function in the function table, or undefined if it is not
+ * found.
+ */
 export function placeOf(
   memory: WasmMemory,
   { name, argumentCount }: BuiltInFunction,

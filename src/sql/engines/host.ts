@@ -1,39 +1,49 @@
 import type { ScratchFile } from '../../vfs/backing/scratch-file.ts';
 
-/** The time, the random numbers and the hashes for SQL functions. */
+/** Provides SQL functions with the time, random numbers and hashes. */
 export interface EngineHost {
-  /** Milliseconds since 1970, for `datetime('now')`. */
+  /** Returns the milliseconds since the Unix epoch, for `datetime('now')`. */
   wallClockMs(): number;
   /** Fills `target` with random bytes, for `random()`. */
   randomBytes(target: Uint8Array): void;
-  /** The hash of all pieces together. */
+  /** Returns the hash of the concatenated pieces. */
   sha256(pieces: Iterable<Uint8Array>): Uint8Array;
-  /** Makes a file for temporary data for which there is no memory. Undefined: all of it stays in memory. */
+  /**
+   * Creates a file for temporary data that does not fit in memory. If undefined, all temporary data
+   * stays in memory.
+   */
   readonly openScratchFile?: (() => ScratchFile) | undefined;
 }
 
 /**
- * The time and the random numbers that one statement has seen. When it runs again with them, on any thread, functions such as
- * `datetime('now')` and `random()` return the same.
+ * The time and the random seed that one statement saw. Replaying the statement with them, on any
+ * thread, makes functions such as `datetime('now')` and `random()` return the same values.
  */
 export interface ReplaySeed {
   readonly nowMs: number;
-  /** Random bytes, the same for all statements of this process. */
+  /** Random bytes shared by all statements in this process. */
   readonly key: Uint8Array;
-  /** A number that is different for each statement. */
+  /** A number unique to the statement. */
   readonly number: number;
 }
 
 const keyBytes = 32;
-/** The nonce holds two counts: of statements, and of the calls in one statement. */
+/**
+ * The size in bytes of each of the two counters in the nonce that seeds SQLite's random number
+ * generator. One is the statement's number, and the other counts the random function calls within
+ * that statement.
+ */
 const countBytes = 6;
 
-/** A host whose time and random numbers can be repeated. */
+/** A host whose time and random numbers can be replayed. */
 export class RepeatableHost implements EngineHost {
   readonly #host: EngineHost;
-  /** What the running statement sees. Undefined: the present time, and random numbers that nobody can repeat. */
+  /**
+   * The seed of the running statement. If undefined, it sees the real time and non-replayable
+   * random numbers.
+   */
   #repeated: ReplaySeed | undefined;
-  /** How often the running statement has called a random function. */
+  /** How many times the running statement has called a random function. */
   #draws = 0;
   #key: Uint8Array | undefined;
   #number = 0;
@@ -42,7 +52,7 @@ export class RepeatableHost implements EngineHost {
     this.#host = host;
   }
 
-  /** The seed for the next statement. */
+  /** Returns a seed for the next statement. */
   next(): ReplaySeed {
     if (this.#key === undefined) {
       this.#key = new Uint8Array(keyBytes);
@@ -52,8 +62,10 @@ export class RepeatableHost implements EngineHost {
   }
 
   /**
-   * Statements see this seed from now on; undefined: the present ones. Returns true when SQLite's generator needs a
-   * new seed, because another thread may repeat the last one: both would go on with the same numbers.
+   * Switches to `seed`, or back to real values if it is undefined. Returns true if the previous
+   * statement drew random numbers from its seed, in which case the caller must reseed SQLite's
+   * generator. Without that, this thread and any thread that replays the statement would go on to
+   * produce the same "random" numbers.
    */
   repeat(seed: ReplaySeed | undefined): boolean {
     const hasDrawn = this.#draws > 0;
@@ -62,7 +74,10 @@ export class RepeatableHost implements EngineHost {
     return hasDrawn;
   }
 
-  /** A statement calls a random function. Returns true when SQLite's generator needs the seed of this call. */
+  /**
+   * Records a call to a random function. Returns true if SQLite's generator must be reseeded for
+   * this call.
+   */
   draws(): boolean {
     if (this.#repeated === undefined) return false;
     this.#draws++;
@@ -77,7 +92,10 @@ export class RepeatableHost implements EngineHost {
     return this.#repeated?.nowMs ?? this.#host.wallClockMs();
   }
 
-  /** SQLite takes 44 bytes as the key and the nonce of a cipher, whose output are its random numbers. */
+  /**
+   * Supplies SQLite's random seed. SQLite requests 44 bytes, and uses them as the key and nonce of
+   * the cipher that generates its random numbers.
+   */
   randomBytes(target: Uint8Array): void {
     const repeated = this.#repeated;
     if (repeated === undefined || this.#draws === 0) {

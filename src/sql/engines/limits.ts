@@ -1,31 +1,57 @@
 import type { SharedUse } from '../../vfs/files/temporary-space.ts';
 
-/** Limits for SQL statements, mostly for their memory. */
+/** Limits on SQL statements, mostly on their memory use. */
 export interface EngineLimits {
-  /** The longest SQL statement (SQLITE_LIMIT_SQL_LENGTH). A longer one fails with SQLITE_TOOBIG (18). */
+  /**
+   * The maximum length of an SQL statement (SQLITE_LIMIT_SQL_LENGTH). A longer one fails with
+   * SQLITE_TOOBIG (18).
+   */
   readonly statementBytes: number;
-  /** The longest value or row (SQLITE_LIMIT_LENGTH). */
+  /** The maximum size of a value or row (SQLITE_LIMIT_LENGTH). */
   readonly valueBytes: number;
-  /** SQLite asks whether a statement has to stop after this many steps of its virtual machine: about every 20 µs. */
+  /**
+   * The number of VM steps between calls to the progress handler. The default corresponds to about
+   * 20 µs.
+   */
   readonly stepsPerCheck: number;
-  /** The size of all temporary data together: temporary tables, large sorts, journals. See `TemporarySpace`. */
+  /**
+   * The total size of all temporary data, including temporary tables, large sorts and journals. See
+   * `TemporarySpace`.
+   */
   readonly temporaryBytes: number;
-  /** Shares `temporaryBytes` with the engines of other threads. Undefined: this engine has all of it. */
+  /**
+   * The usage counter through which the engines on all threads share the `temporaryBytes` limit. If
+   * undefined, this engine has the whole allowance.
+   */
   readonly temporaryUse: SharedUse | undefined;
-  /** An engine keeps this part of its temporary files in memory, and puts the rest on the disk if it can. */
+  /**
+   * How much temporary file data an engine keeps in memory. The rest spills to disk if possible.
+   */
   readonly temporaryFileBytes: number;
-  /** What the engine's own memory grows by counts as temporary, too. For an engine that only runs long statements. */
+  /**
+   * If true, growth of the engine's own memory also counts as temporary data. Intended for engines
+   * that only run long statements.
+   */
   readonly countsMemory: boolean;
-  /** Whether the engine's memory may grow by `moreBytes` to `sizeBytes`. Otherwise the statement fails with `memoryLimit`. */
+  /**
+   * Returns whether the engine's memory may grow by `moreBytes` to `sizeBytes`. If not, the
+   * statement fails with `memoryLimit`.
+   */
   readonly mayGrow?: ((moreBytes: number, sizeBytes: number) => boolean) | undefined;
   /**
-   * The page cache of a session's SQL connection. It is small, because there may be ten thousand idle connections, and a page
-   * that is not in the cache costs less than a microsecond.
+   * The page cache size of a session's SQL connection. It is small because there may be ten
+   * thousand idle connections, and a cache miss costs less than a microsecond.
    */
   readonly cachePages: number;
-  /** The page cache of a read connection. All sessions of a database share it, so it can be larger. */
+  /**
+   * The page cache size of a read connection. It can be larger, because all sessions of a database
+   * share it.
+   */
   readonly readerCachePages: number;
-  /** An unknown name in double quotes counts as a string, as in SQLite of Linux distributions. Otherwise it is an error. */
+  /**
+   * If true, a double-quoted identifier that matches no name is treated as a string literal, as in
+   * the SQLite builds of Linux distributions. Otherwise it is an error.
+   */
   readonly doubleQuotedStrings: boolean;
 }
 

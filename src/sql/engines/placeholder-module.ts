@@ -1,7 +1,7 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 
-/** `sqlite3_module` in its first version: https://www.sqlite.org/c3ref/module.html */
+/** The layout of version 1 of `sqlite3_module`: https://www.sqlite.org/c3ref/module.html */
 const moduleLayout = {
   bytes: 80,
   xConnectAt: 8,
@@ -10,12 +10,13 @@ const moduleLayout = {
   xDestroyAt: 20,
 } as const;
 
-/** `sqlite3_vtab` */
+/** The layout of `sqlite3_vtab`. */
 const tableLayout = { bytes: 12, messageAt: 8 } as const;
 
 /**
- * Stands for a module that this build of SQLite lacks, such as FTS4. SQLite drops a virtual table only when it can connect to the table, and
- * an imported file may have such a table. The placeholder can do nothing else: without `xCreate` SQLite makes no new table with it.
+ * A stub for a virtual table module that this build of SQLite lacks, such as FTS4. An imported file
+ * may contain such a table, and SQLite can only drop a virtual table that it can connect to. The
+ * stub supports nothing else. It has no `xCreate`, so it cannot be used to create new tables.
  */
 export class PlaceholderModule {
   readonly #build: SqliteBuild;
@@ -59,7 +60,7 @@ export class PlaceholderModule {
     },
   };
 
-  /** Takes the pointers to `callbacks`. */
+  /** Fills in the module with the function pointers for `callbacks`. */
   setMethods(pointers: Readonly<Record<keyof PlaceholderModule['callbacks'], number>>): void {
     const { memory } = this.#build;
     memory.writeInt32(this.#module + moduleLayout.xConnectAt, pointers.xConnect);
@@ -68,7 +69,9 @@ export class PlaceholderModule {
     memory.writeInt32(this.#module + moduleLayout.xDestroyAt, pointers.xDisconnect);
   }
 
-  /** Gives the placeholder this name on an SQL connection. False: SQLite has no memory. */
+  /**
+   * Registers the stub under `name` on an SQL connection. Returns false if SQLite is out of memory.
+   */
   register(connection: number, name: string): boolean {
     const { api, memory } = this.#build;
     const text = memory.cString(name);

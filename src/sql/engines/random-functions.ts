@@ -8,8 +8,10 @@ const randomFunctions: readonly BuiltInFunction[] = [
 ];
 
 /**
- * Calls `prelude` before each call of `random()` and `randomblob()`. SQLite has one generator, from which journals and temporary
- * files draw too, and these draw differently on each thread. So a statement repeats its values only if each call seeds the generator.
+ * Arranges for `prelude` to run before every call to `random()` and `randomblob()`. SQLite has a
+ * single random number generator, which it also uses for journals and temporary files, and that use
+ * differs between threads. A replayed statement therefore gets the same values only if the
+ * generator is reseeded before every call.
  */
 export function beforeRandomFunctions({ memory, table }: SqliteBuild, prelude: () => void): void {
   for (const builtIn of randomFunctions) {

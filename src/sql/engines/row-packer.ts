@@ -6,25 +6,32 @@ import { instantiate } from './small-modules.ts';
 import { valueFlag } from './value-layout.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
-/** The memory that the packer shares with row-packer.wat, which has the same numbers. */
+/** The layout of the memory shared with row-packer.wat, which must use the same constants. */
 export const rowArea = {
-  /** Results: how many rows were packed, and the bytes that they take. */
+  /** The outputs: the number of rows packed, and their size in bytes. */
   rowCountAt: 0,
   lengthAt: 4,
-  /** The type code of a value with flag 1 << f in column n is at 8n + f. Enough for the 2000 columns that SQLite allows. */
+  /**
+   * A lookup table of wire type codes. The code for a value in column n whose type flag (see
+   * `valueFlag`) is 1 << f is at offset 8n + f. The table has room for SQLite's maximum of 2000
+   * columns, at 8 bytes each.
+   */
   codesAt: 8,
   codesBytes: 16_000,
   rowsAt: 16_008,
-  /** A row of as many numbers fits, also behind rows that nearly fill a message. */
+  /**
+   * The space for the packed rows. It is large enough to hold a nearly full message plus one more
+   * row of 2000 numbers.
+   */
   rowsBytes: 32_768,
 } as const;
 
 export const rowAreaBytes = rowArea.rowsAt + rowArea.rowsBytes;
 
-/** What `packRows` returns when it has reached its limit: nothing that sqlite3_step does. */
+/** The value that `packRows` returns on reaching its size limit. sqlite3_step never returns it. */
 export const limitReached = resultCode.ok;
 
-/** `packRows` of row-packer.wat; `onRow` is 0 or 1. */
+/** The signature of `packRows` in row-packer.wat. `onRow` is 0 or 1. */
 export type PackRows = (
   statement: number,
   columnCount: number,
@@ -33,39 +40,45 @@ export type PackRows = (
   limitBytes: number,
 ) => number;
 
-/** Rows up to this size are copied word by word. */
+/**
+ * Packed rows that total no more than this many bytes are copied into the message in a loop, four
+ * bytes at a time, rather than with one native call.
+ */
 const shortBytes = 512;
 
-/** Packs rows inside an instance of SQLite: a call from JavaScript and a copy for each message, not for each row. */
+/**
+ * Packs rows inside the SQLite instance, so that there is one call from JavaScript and one copy per
+ * message rather than per row.
+ */
 export class RowPacker {
   readonly #memory: WasmMemory;
   readonly #packRows: PackRows;
   readonly #area: number;
-  /** The one whose type codes are in the area. */
+  /** The row shape whose type codes are currently stored in the shared area. */
   #shape: RowShape | undefined;
 
-  /** @param area memory of `rowAreaBytes` that is the packer's own */
+  /** @param area the address of `rowAreaBytes` of memory reserved for the packer */
   constructor(memory: WasmMemory, packRows: PackRows, area: number) {
     this.#memory = memory;
     this.#packRows = packRows;
     this.#area = area;
   }
 
-  /** Rows of so many columns can be packed. */
+  /** Returns whether rows with this many columns can be packed. */
   fits({ codes }: RowShape): boolean {
     return codes.length <= rowArea.codesBytes;
   }
 
   /**
-   * Packs rows into the area, as `packRows` of row-packer.wat says; returns what that does. Runs SQLite's code, which may
-   * end in a trap.
+   * Packs rows into the shared area. See `packRows` in row-packer.wat for the behavior and the
+   * return value. This runs SQLite's code, which may trap.
    */
   run(statement: number, shape: RowShape, onRow: boolean, limitBytes: number): number {
     if (shape !== this.#shape) this.#place(shape);
     return this.#packRows(statement, shape.columnCount, onRow ? 1 : 0, this.#area, limitBytes);
   }
 
-  /** Appends what `run` has packed; returns the number of rows. */
+  /** Appends the rows that `run` packed, and returns how many there are. */
   appendTo(to: Writer): number {
     const { view, bytes } = this.#memory;
     const length = view.getInt32(this.#area + rowArea.lengthAt, true);
@@ -73,7 +86,8 @@ export class RowPacker {
     const from = this.#area + rowArea.rowsAt;
     if (length > shortBytes) to.bytes.set(bytes.subarray(from, from + length), at);
     else {
-      // A message is a whole number of words. This is cheaper than to make an array for a part of the memory.
+      // Copy in a loop, which is cheaper than creating a subarray. A message is a whole number of
+      // words, so no bytes are left over.
       const target = to.view;
       for (let i = 0; i < length; i += 4) {
         target.setInt32(at + i, view.getInt32(from + i, true), true);
@@ -95,7 +109,10 @@ export class RowPacker {
   }
 }
 
-/** A packer for an instance whose values lie `stride` bytes apart; undefined when its memory is exhausted. */
+/**
+ * Creates a packer for an instance whose values are `stride` bytes apart. Returns undefined if the
+ * instance is out of memory.
+ */
 export function packerFor({ api, memory }: SqliteBuild, stride: number): RowPacker | undefined {
   const area = memory.allocate(rowAreaBytes);
   if (area === 0) return undefined;
@@ -108,7 +125,7 @@ export function packerFor({ api, memory }: SqliteBuild, stride: number): RowPack
   return new RowPacker(memory, packRows as PackRows, area);
 }
 
-/** Storage classes, each with the number of the bit that is its flag. */
+/** Pairs each storage class with the bit position of its flag. */
 const bitOfKind = Object.entries(storageClass).map(
   ([name, kind]) => [kind, Math.log2(valueFlag[name as keyof typeof valueFlag])] as const,
 );

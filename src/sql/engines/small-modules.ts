@@ -1,11 +1,11 @@
 import { smallModules } from './small-modules-bytes.ts';
 
-/** What a module imports: functions, SQLite's memory, and numbers for its globals. */
+/** A module's imports: functions, SQLite's memory, and values for its globals. */
 type Imports = Readonly<Record<string, WebAssembly.ImportValue>>;
 
 /**
- * Instantiates one of the modules that run beside SQLite; returns its functions. They are written in WebAssembly's text
- * format, in the .wat files of this folder.
+ * Instantiates one of the helper modules that run alongside SQLite, and returns its exports. Their
+ * sources are the .wat files in this directory.
  */
 export function instantiate(
   name: keyof typeof smallModules,

@@ -12,27 +12,38 @@ import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
 import { WasmMemory } from './wasm-memory.ts';
 
-/** In pages of 64 KiB: 16 MiB at the start, and 2 GiB, the maximum for which the module was built. */
+/**
+ * WebAssembly memory sizes, in pages of 64 KiB. The initial 256 pages are 16 MiB. The maximum of
+ * 32,768 pages is 2 GiB, which is the most that the module was built for.
+ */
 const initialPages = 256;
 const maximumPages = 32_768;
 
 /**
- * SQLITE_CONFIG_LOOKASIDE: memory that each SQL connection reserves for small allocations. SQLite's default is 120 KB. That
- * would be most of the memory of an idle connection, and did not make statements faster in measurements.
+ * SQLITE_CONFIG_LOOKASIDE sets the memory that each connection reserves for small allocations, here
+ * 32 slots of 512 bytes. SQLite's default of 120 KB would dominate the memory of an idle
+ * connection, and measurements showed no speedup from it.
  */
 const configLookaside = 13;
 const lookasideBytes = 512;
 const lookasideCount = 32;
 
-/** SQLITE_CONFIG_MEMSTATUS: statistics of SQLite's memory. This server switches them off, because it does not use them. */
+/**
+ * SQLITE_CONFIG_MEMSTATUS controls SQLite's memory statistics. They are disabled because this
+ * server does not use them.
+ */
 const configMemoryStatus = 9;
 
-/** Starts sqlite.org's own build: the npm package `@sqlite.org/sqlite-wasm`. Its 64-bit integers are BigInts. */
+/**
+ * Instantiates the official build from sqlite.org, the npm package `@sqlite.org/sqlite-wasm`. It
+ * passes 64-bit integers as BigInts.
+ */
 export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHost): SqliteBuild {
   const wasm = new WebAssembly.Memory({ initial: initialPages, maximum: maximumPages });
   const memory = new WasmMemory(wasm, maximumPages * 65_536);
   const { exports } = new WebAssembly.Instance(module, importsFor(module, wasm, memory, host));
-  // `functionsOf` checks the names. The types are right for the version of the package that package.json names.
+  // The cast is safe: `functionsOf` checks that the exports exist, and their types match the
+  // package version in package.json.
   const call = functionsOf(exports, [...apiNames, ...wideNames]) as SqliteApi & WideApi;
   memory.useAllocator(call.sqlite3_malloc, call.sqlite3_free);
   call.__wasm_call_ctors();
@@ -78,7 +89,10 @@ export function instantiateSqliteWasm(module: WebAssembly.Module, host: EngineHo
   };
 }
 
-/** V8 keeps the many exports in a hash table, and would search it for each call. A small object has a fixed layout. */
+/**
+ * Copies the named exports to a small object, which has a fixed layout. V8 keeps the large exports
+ * object in a hash table, which would cost a lookup on every call.
+ */
 function functionsOf(exports: WebAssembly.Instance['exports'], names: readonly string[]): object {
   for (const name of names) assert(typeof exports[name] === 'function', `the build has ${name}`);
   return Object.fromEntries(names.map((name) => [name, exports[name]]));

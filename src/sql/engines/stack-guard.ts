@@ -3,34 +3,46 @@ import { instantiate } from './small-modules.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
 /**
- * SQLite in WebAssembly has two stacks, and neither is checked by SQLite. The one in linear memory has 512 KB; below it
- * lie SQLite's constants, which a statement that goes too deep overwrites. The other one is that of the JavaScript engine,
- * 984 KB on the main thread; when it is exhausted, the call into SQLite ends in the middle, and the engine is lost.
+ * SQLite in WebAssembly uses two stacks, and checks neither for overflow. One is 512 KB of linear
+ * memory. SQLite's static data lies just below it, so a statement that recurses too deeply
+ * overwrites that data. The other is the JavaScript engine's stack, which is 984 KB on the main
+ * thread. Overflowing it aborts the call into SQLite midway, and the engine is lost.
  */
 const stackInMemory = {
-  /** Most statements use 6 KB. Up to here neither stack can be exhausted, and nothing is looked at. */
+  /**
+   * While SQLite uses no more than this much of the stack in linear memory, neither that stack nor
+   * the JavaScript stack can overflow, so nothing is checked. Most statements use only 6 KB.
+   */
   uncheckedBytes: 64 * 1024,
-  /** The JavaScript stack is measured again when SQLite has gone this much deeper. Each measurement takes 0.1 ms. */
+  /**
+   * The free space on the JavaScript stack is measured again each time SQLite's stack in linear
+   * memory grows by this much. A measurement takes 0.1 ms.
+   */
   stepBytes: 16 * 1024,
   maxBytes: 384 * 1024,
 } as const;
 
-/** So much of the JavaScript stack has to be left: an expression of 1000 levels, which needs no memory while it is compiled. */
+/**
+ * The amount of JavaScript stack that must remain free. The guard only runs when SQLite allocates
+ * memory, and SQLite can compile an expression 1000 levels deep without allocating, so the reserve
+ * has to be enough for such an expression.
+ */
 const reserveBytes = 448 * 1024;
 
-/** How often `StackGuard.isOverBudget` is asked. */
+/** The number of allocations between calls to `StackGuard.isOverBudget`. */
 export const allocationsPerCheck = 8192;
 
-// https://www.sqlite.org/c3ref/c_config_covering_index_scan.html and https://www.sqlite.org/c3ref/mem_methods.html
+// SQLITE_CONFIG_GETMALLOC (https://www.sqlite.org/c3ref/c_config_covering_index_scan.html), and the
+// layout of the `sqlite3_mem_methods` structure that it fills in
+// (https://www.sqlite.org/c3ref/mem_methods.html).
 const configGetMalloc = 5;
 const memoryMethodsBytes = 32;
 const memoryMethodAt = { xMalloc: 0, xRealloc: 8 } as const;
 
-/** The dependencies of `StackGuard`. */
 export interface StackGuardDependencies {
   readonly memory: WasmMemory;
   readonly table: WebAssembly.Table;
-  /** `sqlite3_config` with one pointer. */
+  /** Calls `sqlite3_config` with one pointer argument. */
   readonly configure: (option: number, pointer: number) => number;
   // Emscripten's functions for the stack in linear memory.
   readonly stackPointer: () => number;
@@ -39,17 +51,24 @@ export interface StackGuardDependencies {
 }
 
 /**
- * Ends statements that go too deep before a stack is exhausted. SQLite compiles views, triggers, foreign keys, subqueries
- * and more by recursion, most of it without a limit. On its way down SQLite allocates memory. The guard stands before
- * SQLite's allocator and refuses memory when too little of a stack is left: SQLite can end a statement in order wherever
- * it finds that there is no memory.
+ * Aborts deeply recursive statements before they overflow a stack. SQLite compiles views, triggers,
+ * foreign keys, subqueries and more recursively, mostly without a depth limit, and allocates memory
+ * as it descends. The guard wraps SQLite's allocator and fails an allocation when either stack is
+ * nearly full. This is safe because SQLite can abort a statement cleanly wherever an allocation
+ * fails.
  */
 export class StackGuard {
-  /** Lets another limit refuse memory through the same allocator. */
+  /**
+   * A hook through which another limit, the compile budget, can fail allocations in the same
+   * allocator wrapper. Returning true fails the allocation.
+   */
   isOverBudget = (): boolean => false;
-  /** Stack pointer of an instance in which nothing runs. */
+  /** The stack pointer when the instance is idle. */
   readonly #top: number;
-  /** The JavaScript stack is known to suffice for so much of the stack in memory. */
+  /**
+   * As long as SQLite uses no more than this many bytes of its stack in linear memory, the
+   * JavaScript stack is known to have enough room, and need not be measured again.
+   */
   #checkedBytes = 0;
   #refused = false;
 
@@ -75,7 +94,7 @@ export class StackGuard {
     table.set(realloc, guarded.guardedRealloc);
   }
 
-  /** Whether memory was refused since the last call. */
+  /** Returns whether the guard has failed an allocation since the last call. */
   takeRefusal(): boolean {
     const refused = this.#refused;
     this.#refused = false;
@@ -85,7 +104,9 @@ export class StackGuard {
   #refuses(stackPointer: number): boolean {
     const usedBytes = this.#top - stackPointer;
     const { stepBytes, uncheckedBytes, maxBytes } = stackInMemory;
-    // Far above the depth that was checked, another statement may be on another way down.
+    // Skip the measurement if the stack is close to the depth that was last checked. If it is much
+    // shallower, SQLite may be working on a different statement whose calls use the JavaScript
+    // stack differently, so measure again.
     const isChecked =
       usedBytes <= this.#checkedBytes && usedBytes > this.#checkedBytes - uncheckedBytes;
     if (isChecked) return false;
@@ -98,7 +119,11 @@ export class StackGuard {
   }
 }
 
-/** As many arguments as fill the reserve: a call puts all of them on the stack. */
+/**
+ * Dummy arguments for probing the JavaScript stack. A call pushes all of its arguments, 8 bytes
+ * each, so passing these throws a stack overflow error unless at least `reserveBytes` of the stack
+ * is free.
+ */
 const argumentsOfReserve = new Array(reserveBytes / 8).fill(0);
 
 function hasReserve(): boolean {

@@ -2,15 +2,19 @@ import { assert } from '../../base/assert.ts';
 import type { EngineHost } from './host.ts';
 import type { WasmMemory } from './wasm-memory.ts';
 
-/** A function that a build imports. Depending on the build, a 64-bit parameter is a BigInt or two numbers. */
+/**
+ * A function that a build imports. Depending on the build, a 64-bit parameter is passed as a BigInt
+ * or as two numbers.
+ */
 export type SystemImport = (...parameters: never[]) => unknown;
 
-/** The number of the error "function not implemented" in WASI and Emscripten. */
+/** ENOSYS ("function not implemented") in WASI and Emscripten. */
 const notImplemented = 52;
 
 /**
- * The system calls that the builds import, by their names in Emscripten. SQLite gets no access to files, the environment or
- * the network: every other system call returns "not implemented".
+ * Implements the system calls that the builds import, under their Emscripten names. Every other
+ * system call returns "not implemented", so SQLite has no access to files, the environment or the
+ * network.
  */
 export function systemImports(
   host: EngineHost,
@@ -35,10 +39,12 @@ export function systemImports(
   };
 }
 
-/** The implementation of every other import. */
+/** The stub for every other import. */
 export const refuse: SystemImport = () => notImplemented;
 
-/** Writes the local time as a `struct tm` of C, for the modifier `localtime` of SQL's date functions. */
+/**
+ * Writes the local time as a C `struct tm`, for the `localtime` modifier of the SQL date functions.
+ */
 export function writeLocalTime(memory: WasmMemory, seconds: number, target: number): void {
   const date = new Date(seconds * 1000);
   const startOfYear = Date.UTC(date.getFullYear(), 0, 1);
@@ -52,7 +58,7 @@ export function writeLocalTime(memory: WasmMemory, seconds: number, target: numb
     date.getFullYear() - 1900,
     date.getDay(),
     (today - startOfYear) / 86_400_000,
-    // SQLite does not read the field for daylight saving time.
+    // SQLite does not read the daylight saving time field.
     0,
     -date.getTimezoneOffset() * 60,
   ];

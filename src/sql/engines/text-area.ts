@@ -1,13 +1,13 @@
 import type { WasmMemory } from './wasm-memory.ts';
 
-/** Shorter texts and values use an area that is allocated once. Longer ones are allocated when they come. */
+/** The size of the preallocated buffer. Longer values are allocated on demand. */
 const areaBytes = 65_536;
 
-/** Copies bytes into SQLite's memory for the next call: SQL text, and values to bind. */
+/** Copies SQL text and bound values into SQLite's memory for the next call. */
 export class TextArea {
   readonly #memory: WasmMemory;
   readonly #area: number;
-  /** The address of the last long text or value. It is freed when the next one comes. */
+  /** The address of the last oversized value. It is freed when the next one is placed. */
   #large = 0;
   #placed: Uint8Array | undefined;
   #placedAt = 0;
@@ -18,10 +18,11 @@ export class TextArea {
   }
 
   /**
-   * Copies `bytes` with a NUL behind them, and returns the address of the byte at `offset`; 0 when there is not enough memory.
-   * The copy is valid until the next call.
+   * Copies `bytes` and a terminating NUL, and returns the address of the byte at `offset`, or 0 if
+   * memory is exhausted. The copy is valid until the next call.
    *
-   * An SQL text with several statements needs one call for each, with growing offsets: only the first call copies it.
+   * Multi-statement SQL takes one call per statement, with increasing offsets. Only the first call
+   * copies it.
    */
   place(bytes: Uint8Array, offset: number): number {
     if (offset > 0 && bytes === this.#placed) return this.#placedAt + offset;

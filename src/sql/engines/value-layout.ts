@@ -1,14 +1,15 @@
 import type { SqliteBuild } from './build.ts';
 
 /**
- * The layout of a value in SQLite's memory: the first fields of its C structure `Mem` (sqlite.org/src, vdbeInt.h). With it a
- * row can be read from memory, instead of with several calls for each column.
+ * The layout of a value in SQLite's memory, namely the leading fields of `struct Mem`
+ * (sqlite.org/src, vdbeInt.h). It allows a row to be read directly from memory instead of with
+ * several calls per column.
  *
- * The layout is not part of SQLite's public interface. So `strideOfValues` checks it in each instance. When the layout is
- * another one, values are read with SQLite's functions.
+ * The layout is not part of SQLite's public API, so `strideOfValues` verifies it in each instance.
+ * If it does not match, values are read through the API instead.
  */
 export const valueLayout = {
-  /** An integer or a float. */
+  /** The offset of the numeric value, which is either an integer or a float. */
   numberAt: 0,
   pointerAt: 8,
   lengthAt: 12,
@@ -16,18 +17,21 @@ export const valueLayout = {
   encodingAt: 18,
 } as const;
 
-/** The flags for the type of a value. A value with several of these flags is read with SQLite's functions. */
+/** The type flags of a value. A value with more than one of them set is read through the API. */
 export const valueFlag = { null: 1, text: 2, integer: 4, float: 8, blob: 16 } as const;
-/** All flags for the type, and the flag of a blob whose last zeros are not in memory yet. */
+/**
+ * A mask of all type flags, plus the flag for a blob whose trailing zeros have not been
+ * materialized yet.
+ */
 const valueFlagMask = 0x3f | 0x400;
 const utf8Encoding = 1;
 
-/** A query with one value of each type, to check the layout. */
+/** A query that returns one value of each type, for verifying the layout. */
 export const layoutProbe = "SELECT 81985529216486895, -2.5, 'four', x'0102030405', NULL";
 
 /**
- * Checks the layout with the row of `layoutProbe`. Returns the distance from the value of one column to the next, in bytes;
- * 0 when the layout is another one.
+ * Verifies the layout against the result row of `layoutProbe`. Returns the distance in bytes
+ * between the values of adjacent columns, or 0 if the layout does not match.
  */
 export function strideOfValues({ api, memory }: SqliteBuild, statement: number): number {
   const first = api.sqlite3_column_value(statement, 0) >>> 0;

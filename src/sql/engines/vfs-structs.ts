@@ -2,7 +2,8 @@ import { assert } from '../../base/assert.ts';
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { SqliteBuild } from './build.ts';
 
-// Structures of SQLite's C interface, as 32-bit words: https://www.sqlite.org/c3ref/vfs.html and io_methods.html.
+// The fields of SQLite's C structures, one per 32-bit word: https://www.sqlite.org/c3ref/vfs.html
+// and io_methods.html.
 
 const ioMethodsWords = [
   'iVersion',
@@ -44,15 +45,18 @@ const vfsWords = [
 
 type Words = Readonly<Record<string, number>>;
 
-/** The length of the structure `sqlite3_io_methods`, version 1. */
+/** The size of version 1 of `sqlite3_io_methods`. */
 export const ioMethodsBytes = 4 * ioMethodsWords.length;
 
-/** The longest file name, in bytes. SQLite adds up to 8 bytes to a database's name for the names of its journals. */
+/**
+ * The maximum length of a file name in bytes. SQLite appends up to 8 bytes to a database's name to
+ * form its journal names.
+ */
 const longestName = 512;
 
 /**
- * Makes the callbacks at `pointers` SQLite's only file system. Removes the other file systems of the build, so that no client
- * can use them.
+ * Registers the callbacks in `pointers` as SQLite's only VFS. The build's other VFSes are
+ * unregistered so that no client can use them.
  */
 export function registerVfs(build: SqliteBuild, pointers: Words, ioMethods: number): void {
   const { api, memory } = build;

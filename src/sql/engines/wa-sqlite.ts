@@ -6,24 +6,26 @@ import { StackGuard } from './stack-guard.ts';
 import { refuse, type SystemImport, systemImports, writeLocalTime } from './system-imports.ts';
 import { WasmMemory } from './wasm-memory.ts';
 
-/** 2 GiB: the maximum for which the module was built. */
+/** The memory limit of 2 GiB, which is the maximum that the module was built for. */
 const limitBytes = 0x8000_0000;
 
 /**
- * Starts the synchronous build of wa-sqlite: the npm package `@journeyapps/wa-sqlite`. Its 64-bit integers are two numbers.
+ * Instantiates the synchronous build of wa-sqlite, the npm package `@journeyapps/wa-sqlite`. It
+ * passes 64-bit integers as two numbers.
  *
- * The exports and imports of the build have short names such as "Nb". `glue` is the text of the package's JavaScript file,
- * which tells the long names.
+ * The build's exports and imports have minified names such as "Nb". `glue` is the source of the
+ * package's JavaScript file, which maps them to the real names.
  *
- * SQLite calls JavaScript through the build's function table. This table cannot grow, so the callbacks replace functions in it
- * that are never called here.
+ * SQLite calls JavaScript through the build's function table. That table cannot grow, so the
+ * callbacks overwrite entries that this server never uses.
  */
 export function instantiateWaSqlite(
   module: WebAssembly.Module,
   glue: string,
   host: EngineHost,
 ): SqliteBuild {
-  // The build exports its memory, so the memory exists only after the instance. No import is called before that.
+  // The build exports its memory, so the memory is only available after instantiation. No import is
+  // called before then.
   let memory: WasmMemory | undefined;
   const attached = () => {
     assert(memory !== undefined, 'the build is instantiated');
@@ -37,7 +39,8 @@ export function instantiateWaSqlite(
     return value;
   };
   memory = new WasmMemory(symbol('wasmMemory') as WebAssembly.Memory, limitBytes);
-  // `symbol` checks the names. The types are right for the version of the package that package.json names.
+  // The cast is safe: `symbol` checks that the exports exist, and their types match the package
+  // version in package.json.
   const api = Object.fromEntries(
     apiNames.map((name) => [name, symbol(`_${name}`)]),
   ) as unknown as SqliteApi;
@@ -78,7 +81,7 @@ function guardStack(symbol: Symbols, memory: WasmMemory, table: WebAssembly.Tabl
   return new StackGuard({
     memory,
     table,
-    // sqlite3_config is a variadic function: it reads this argument from the stack.
+    // sqlite3_config is variadic, so it reads this argument from the stack.
     configure(option, pointer) {
       const variadic = stackAllocate(16);
       memory.writeInt32(variadic, pointer);
@@ -97,7 +100,7 @@ function wideFunctions(symbol: Symbols, memory: WasmMemory) {
   const changes = symbol('_sqlite3_changes64') as Numeric;
   const highWord = symbol('__emscripten_tempret_get') as () => number;
   const configure = symbol('_sqlite3_db_config') as Numeric;
-  // The arguments of sqlite3_db_config, a variadic function: the value, and a null pointer for the result.
+  // The variadic arguments of sqlite3_db_config: the value, and a null pointer for the result.
   const variadic = memory.allocate(8);
   const wide = (low: number) => (BigInt(highWord()) << 32n) | BigInt(low >>> 0);
   return {
@@ -115,9 +118,12 @@ function wideFunctions(symbol: Symbols, memory: WasmMemory) {
   };
 }
 
-/** The places in the function table that only the build's own file system uses: its system calls and its methods for names of files. */
+/**
+ * Returns the function table entries that can be reused for callbacks, because only the build's own
+ * VFS refers to them. These are its system calls and its methods that take file names.
+ */
 function systemCallPlaces(memory: WasmMemory, api: SqliteApi, table: WebAssembly.Table): number[] {
-  // Members of sqlite3_vfs, as 32-bit words.
+  // The field offsets of sqlite3_vfs, in 32-bit words.
   const member = {
     xOpen: 6,
     xDelete: 7,
@@ -142,7 +148,10 @@ function systemCallPlaces(memory: WasmMemory, api: SqliteApi, table: WebAssembly
   return [...places];
 }
 
-/** Reads the names of exports from texts like `Module["_sqlite3_step"]=wasmExports["Nb"]` or `wasmMemory=wasmExports["pa"]`. */
+/**
+ * Extracts the export names from glue code such as
+ * `Module["_sqlite3_step"]=wasmExports["Nb"]` or `wasmMemory=wasmExports["pa"]`.
+ */
 function exportNames(glue: string): Map<string, string> {
   const names = new Map<string, string>();
   const assignments = /(?:Module\["(\w+)"\]|(\w+))=wasmExports\["([^"]+)"\]/g;
@@ -153,7 +162,10 @@ function exportNames(glue: string): Map<string, string> {
   return names;
 }
 
-/** Reads the names of imports from a text like `wasmImports={a:___assert_fail,…}`. The long names there have an extra underscore. */
+/**
+ * Extracts the import names from glue code such as `wasmImports={a:___assert_fail,…}`, where the
+ * real names have an extra leading underscore.
+ */
 function importNames(glue: string): Map<string, string> {
   const list = /wasmImports=\{([^}]*)\}/.exec(glue)?.[1];
   assert(list !== undefined, 'the glue lists its imports');

@@ -4,14 +4,19 @@ import type { TemporarySpace } from '../../vfs/files/temporary-space.ts';
 
 const pageBytes = 65_536;
 
-/** The memory grows by at least 16 MiB at a time, because growing is slow and makes every view of the memory invalid. */
+/**
+ * The memory grows by at least 16 MiB at a time, because growing is slow and invalidates every view
+ * of it.
+ */
 const smallestStepBytes = 16 * 1024 * 1024;
 
-/** The memory of a build, with SQLite's allocator. */
+/** A build's linear memory, together with SQLite's allocator. */
 export class WasmMemory implements LinearMemory {
-  /** The memory itself, for other WebAssembly modules that use it. */
+  /** The underlying memory, for other WebAssembly modules to import. */
   readonly shared: WebAssembly.Memory;
-  /** See `EngineLimits`. */
+  /**
+   * Returns whether the memory may grow by `moreBytes` to `sizeBytes`. See `EngineLimits.mayGrow`.
+   */
   mayGrow: (moreBytes: number, sizeBytes: number) => boolean = () => true;
   readonly #limitBytes: number;
   #bytes: Uint8Array;
@@ -27,14 +32,15 @@ export class WasmMemory implements LinearMemory {
     this.#view = new DataView(memory.buffer);
   }
 
-  /** Sets SQLite's allocator, which exists only after the instance was created. */
+  /** Sets SQLite's allocator, which is only available after instantiation. */
   useAllocator(allocate: (sizeBytes: number) => number, free: (pointer: number) => void): void {
     this.#allocate = allocate;
     this.#free = free;
   }
 
   get bytes(): Uint8Array {
-    // After the memory has grown, the old view has length 0.
+    // Recreate the view if the memory has grown. Growing detaches the old view, which then has
+    // length 0.
     if (this.#bytes.length === 0) this.#refresh();
     return this.#bytes;
   }
@@ -66,7 +72,7 @@ export class WasmMemory implements LinearMemory {
     this.#free(pointer);
   }
 
-  /** Allocates a C string. The caller frees it. Undefined: there is not enough memory. */
+  /** Allocates a C string, which the caller must free. Returns undefined if memory is exhausted. */
   cString(value: string): number | undefined {
     const bytes = Buffer.from(`${value}\0`);
     const pointer = this.allocate(bytes.length);
@@ -83,12 +89,18 @@ export class WasmMemory implements LinearMemory {
     return pointer;
   }
 
-  /** From now on the memory takes what it grows by from this space. It never gives anything back. */
+  /**
+   * Counts all further growth of this memory against `space`, the limit on temporary data.
+   * WebAssembly memory never shrinks, so that amount is never given back.
+   */
   growWithin(space: TemporarySpace): void {
     this.#space = space;
   }
 
-  /** Grows the memory to at least `neededBytes`. Returns false at the limit: then SQLite fails with SQLITE_NOMEM. */
+  /**
+   * Grows the memory to at least `neededBytes`. Returns false if a limit is reached, which makes
+   * SQLite fail with SQLITE_NOMEM.
+   */
   grow(neededBytes: number): boolean {
     const now = this.shared.buffer.byteLength;
     if (neededBytes <= now) return true;

@@ -1,9 +1,9 @@
 /**
- * Types for the parts of the WebAssembly interface that the engines use. TypeScript has these types only for browsers.
- * https://webassembly.github.io/spec/js-api/
+ * Declares the parts of the WebAssembly API that the engines use, since TypeScript only ships these
+ * types for browsers. See https://webassembly.github.io/spec/js-api/
  */
 declare namespace WebAssembly {
-  // biome-ignore lint/suspicious/noExplicitAny: the type of an export depends on the module, and each use states it
+  // biome-ignore lint/suspicious/noExplicitAny: export types depend on the module, and are declared at each use
   type ExportValue = any;
   type ImportValue = Memory | number | ((...parameters: never[]) => unknown);
   type Imports = Readonly<Record<string, Readonly<Record<string, ImportValue>>>>;

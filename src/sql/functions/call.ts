@@ -7,32 +7,42 @@ import type { CoreConnection, SqliteCore } from '../engines/core.ts';
 import type { SqlValue } from '../own-sql.ts';
 import { Meter, Reservation } from './meter.ts';
 
-/** An SQL function with one value for each call. */
+/** An SQL function that returns one value per call. */
 export interface ScalarFunction {
   readonly name: string;
-  /** -1 for any number. */
+  /** The number of arguments, or -1 for a variadic function. */
   readonly argumentCount: number;
-  /** The same arguments always give the same value. Only such a function can be a part of an index. */
+  /**
+   * True if the same arguments always produce the same result. Only deterministic functions can be
+   * used in an index.
+   */
   readonly deterministic: boolean;
   /** @throws DqliteError */
   run(call: Call): SqlValue;
 }
 
-/** SQLITE_TRANSIENT: SQLite copies the value. */
+/** SQLITE_TRANSIENT, which makes SQLite copy the value. */
 const transient = -1;
 
-/** The work that every function is charged: see `workLimits`. */
+/**
+ * The estimated CPU cost, in roughly nanoseconds, that is counted against a statement for each
+ * function call, and for each byte of an argument that is read or decoded. See `workLimits`.
+ */
 const work = { call: 250, byte: 2, decodedByte: 4 } as const;
 
 /**
- * One call from SQLite. It is a function's only way to its arguments, and charges the statement for
- * each one that is read. The first argument has the index 0. All methods can throw a DqliteError.
+ * One invocation of an SQL function. The function reads its arguments only through this class,
+ * which counts each read against the statement's time budget. Argument indexes start at 0. Any
+ * method can throw a DqliteError.
  */
 export class Call {
   readonly count: number;
-  /** Finds the connection whose statement makes the call. */
+  /** Returns the connection whose statement made the call. */
   readonly connection: () => CoreConnection;
-  /** Released when the call returns or, for a table-valued function, when its scan ends. */
+  /**
+   * The memory reserved by the call. It is released when the call returns or, for a table-valued
+   * function, when its scan ends.
+   */
   readonly memory: Reservation;
   readonly #calls: Calls;
   /** An array of `sqlite3_value *`. */
@@ -47,12 +57,15 @@ export class Call {
     this.spend(work.call);
   }
 
-  /** See `Meter.spend`. */
+  /**
+   * Counts `units` of upcoming work (roughly nanoseconds) against the statement, and throws if the
+   * statement must stop. See `Meter.spend`.
+   */
   spend(units: number): void {
     this.#calls.meter.spend(units, this.connection);
   }
 
-  /** A number of `storageClass`. */
+  /** Returns an argument's `storageClass`. */
   type(index: number): number {
     return this.#calls.api.sqlite3_value_type(this.#at(index));
   }
@@ -61,7 +74,7 @@ export class Call {
     return this.type(index) === storageClass.null;
   }
 
-  /** As CAST(argument AS INTEGER). */
+  /** Reads an argument as if by CAST(argument AS INTEGER). */
   integer(index: number): bigint {
     return this.#calls.api.sqlite3_value_int64(this.#asNumber(index));
   }
@@ -70,7 +83,10 @@ export class Call {
     return this.#calls.api.sqlite3_value_double(this.#asNumber(index));
   }
 
-  /** A blob, or anything else as text. The bytes lie in the engine's memory, and are valid until the next call into the engine. */
+  /**
+   * Returns the bytes of a blob, or the text form of any other value. They point into the engine's
+   * memory, and are only valid until the next call into the engine.
+   */
   bytes(index: number): Uint8Array {
     const { api, core } = this.#calls;
     const value = this.#at(index);
@@ -83,12 +99,13 @@ export class Call {
   text(index: number): string {
     const { buffer, byteOffset, length } = this.bytes(index);
     this.spend(length * work.decodedByte);
-    // A byte can become a UTF-16 code unit.
+    // Reserve two bytes per input byte, because in the worst case each one becomes a UTF-16 code
+    // unit.
     this.memory.add(2 * length);
     return Buffer.from(buffer, byteOffset, length).toString();
   }
 
-  /** A copy of the argument. */
+  /** Returns a copy of an argument. */
   value(index: number): SqlValue {
     switch (this.type(index)) {
       case storageClass.integer:
@@ -107,7 +124,7 @@ export class Call {
     }
   }
 
-  /** Sets the result in a `sqlite3_context *`. A blob must not lie in the engine's memory. */
+  /** Sets the result on a `sqlite3_context *`. A blob must not point into the engine's memory. */
   answer(context: number, value: SqlValue): void {
     const { api, core } = this.#calls;
     if (value === null) return;
@@ -124,14 +141,21 @@ export class Call {
     }
   }
 
-  /** To convert a text or a blob to a number, SQLite may read all of it. */
+  /**
+   * Returns the `sqlite3_value *` of an argument that is about to be read as a number. For a string
+   * or blob, counts the cost of a pass over it against the statement, since SQLite may scan the
+   * entire value to convert it.
+   */
   #asNumber(index: number): number {
     const type = this.type(index);
     if (type === storageClass.text || type === storageClass.blob) this.#measure(this.#at(index));
     return this.#at(index);
   }
 
-  /** Returns the length of a value, and charges one pass over it. */
+  /**
+   * Returns the length of a value, and counts the cost of one pass over it against the statement's
+   * time budget.
+   */
   #measure(value: number): number {
     const length = this.#calls.api.sqlite3_value_bytes(value);
     this.spend(length * work.byte);
@@ -143,7 +167,10 @@ export class Call {
   }
 }
 
-/** How functions of this server talk to one instance of SQLite. A `context` is the `sqlite3_context *` of a call. */
+/**
+ * Connects the server's SQL functions to one SQLite instance. Throughout, `context` is the
+ * `sqlite3_context *` of a call.
+ */
 export class Calls {
   readonly core: SqliteCore;
   readonly api: ExtensionApi;
@@ -155,7 +182,7 @@ export class Calls {
     this.meter = new Meter(core);
   }
 
-  /** Runs one call of a function, and gives SQLite its result or its error. */
+  /** Runs one function call and passes its result or error to SQLite. */
   run(context: number, count: number, values: number, body: (call: Call) => SqlValue): void {
     const connection = () => this.core.connectionAt(this.api.sqlite3_context_db_handle(context));
     let call: Call | undefined;
@@ -177,10 +204,14 @@ export class Calls {
     this.api.sqlite3_result_error_code(context, code);
   }
 
-  /** What to tell SQLite of an error. Anything but a DqliteError is a bug, and ends the engine. */
+  /**
+   * Converts an error to the code and message to report to SQLite. Anything other than a
+   * DqliteError is a bug, and is rethrown, which breaks the engine.
+   */
   failureFor(error: unknown): { readonly code: number; readonly message: string } {
     if (!(error instanceof DqliteError)) throw error;
-    // SQLite keeps only the code of this error. The connection asks the space for the reason.
+    // SQLite discards the message of this error and keeps only its code, so record the reason in
+    // `TemporarySpace`, where the connection can retrieve it.
     if (error.code === 'temporaryMemoryFull') this.core.vfs.temporarySpace.refuse(error.code);
     return { code: error.wire, message: error.message };
   }

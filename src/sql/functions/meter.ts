@@ -5,27 +5,36 @@ import type { CoreConnection, SqliteCore } from '../engines/core.ts';
 
 /*
  * SQLite checks neither time nor memory while one of our functions runs, so the functions report
- * both here. `Call` reports each call and each byte that goes in or out. A function only adds
- * what it needs beyond that, before it does the work.
+ * both here. `Call` accounts for each call and for every byte passed in or out. A function only has
+ * to report any additional work, and must do so in advance.
  */
 
 /** Work is counted in units of roughly one nanosecond. */
 const workLimits = {
-  /** The statement's time slice is checked after this much work. */
+  /** After this much work, the meter checks whether the statement must stop. */
   betweenChecks: 50_000,
-  /** Work that cannot be interrupted and exceeds this does not run on the main thread. */
+  /**
+   * A function that is about to do more work than this without interruption makes its statement
+   * move from the main thread to an SQL thread.
+   */
   longStep: 2_000_000,
 } as const;
 
-/** The functions of one engine may hold this much before it counts as temporary data. */
+/**
+ * The amount of memory that an engine's SQL functions may hold before it is charged to the limit
+ * for temporary data.
+ */
 export const uncountedBytes = 8 * 1024 * 1024;
 
-/** Counts the work and the memory of all added functions of one engine. */
+/** Meters the work and memory of all the server's SQL functions in one engine. */
 export class Meter {
   readonly #core: SqliteCore;
   #uncheckedWork = 0;
   #heldBytes = 0;
-  /** What has been taken from the temporary space, in whole chunks. */
+  /**
+   * The amount of memory currently counted against the limit for temporary data. It is always a
+   * multiple of `chunkBytes`.
+   */
   #chargedBytes = 0;
 
   constructor(core: SqliteCore) {
@@ -33,8 +42,9 @@ export class Meter {
   }
 
   /**
-   * Announces work that will run without interruption.
-   * @throws DqliteError `interrupted` when the statement must stop, or move to an SQL thread
+   * Accounts for `work` (roughly nanoseconds) that is about to run without interruption, and
+   * periodically checks whether the statement must stop.
+   * @throws DqliteError `interrupted` if the statement must stop or move to an SQL thread
    */
   spend(work: number, connection: () => CoreConnection): void {
     this.#uncheckedWork += work;
@@ -45,7 +55,7 @@ export class Meter {
     }
   }
 
-  /** @throws DqliteError when the memory would exceed the limit for temporary data */
+  /** @throws DqliteError if the memory would exceed the limit for temporary data */
   changeHeld(byBytes: number): void {
     const held = this.#heldBytes + byBytes;
     const due = Math.ceil(Math.max(0, held - uncountedBytes) / chunkBytes) * chunkBytes;
@@ -57,13 +67,15 @@ export class Meter {
     this.#heldBytes = held;
   }
 
-  /** Returns everything to the temporary space, because the engine is being discarded. */
+  /** Releases all memory charged to the temporary space. Called when the engine is discarded. */
   close(): void {
     this.changeHeld(-this.#heldBytes);
   }
 }
 
-/** Memory on the JavaScript heap that has one owner: a call, a cursor or a cached pattern. */
+/**
+ * Accounts for JavaScript heap memory held by a single owner: a call, a cursor or a cached pattern.
+ */
 export class Reservation {
   readonly #meter: Meter;
   #bytes = 0;
@@ -76,7 +88,10 @@ export class Reservation {
     return this.#bytes;
   }
 
-  /** Call this before allocating. @throws DqliteError */
+  /**
+   * Reserves memory. Call this before allocating it.
+   * @throws DqliteError
+   */
   add(bytes: number): void {
     this.#meter.changeHeld(bytes);
     this.#bytes += bytes;

@@ -1,22 +1,22 @@
 /*
- * A short pattern can take seconds and hundreds of megabytes to compile: repetitions multiply,
- * `\pL` stands for hundreds of ranges, `(?i)` visits every character of a range, and parts of the
- * parser take quadratic time. re2js cannot be interrupted meanwhile, so we bound each of these from
- * the text before it sees the pattern.
- * The bound need not hold past a syntax error, because re2js stops there.
+ * Even a short pattern can take seconds and hundreds of megabytes to compile: nested repetitions
+ * multiply, `\pL` expands to hundreds of ranges, `(?i)` visits every character in a range, and
+ * parts of the parser take quadratic time. Compilation in re2js cannot be interrupted, so we
+ * compute an upper bound for each of these costs from the pattern text first. The bound need not
+ * hold past a syntax error, because re2js stops there.
  */
 
 /** The cost of compiling a pattern. */
 export interface PatternCost {
-  /** Never less than the program has. */
+  /** An upper bound on the number of instructions in the program. */
   readonly instructions: number;
-  /** In the units of `workLimits`. */
+  /** The compilation work, in the units of `workLimits` (roughly nanoseconds). */
   readonly work: number;
   /** The size of the compiled program. */
   readonly bytes: number;
 }
 
-/** The work for each character of a pattern, which also covers `costOfPattern` itself. */
+/** The work per character of a pattern, including the cost of `costOfPattern` itself. */
 export const workPerCharacter = 1000;
 const workPer = {
   instruction: 1000,
@@ -24,23 +24,40 @@ const workPer = {
   range: 30,
   parsedRange: 300,
   foldedCharacter: 100,
-  /** The parser copies the content of a group into the enclosing one. */
+  /**
+   * The work per character inside a parenthesized group, because re2js's parser copies a group's
+   * contents into the enclosing group.
+   */
   characterInGroup: 60,
-  /** It removes a common prefix from two alternatives one piece at a time, copying the rest. */
+  /**
+   * The work per pair of tokens, one from each of two adjacent `|` alternatives. The cost is
+   * quadratic because re2js's parser factors out their common prefix one token at a time, copying
+   * the rest each time.
+   */
   pairOfPieces: 80,
-  /** At each `[:` in a class, it searches the rest of the pattern for `:]`. */
+  /**
+   * At each `[:` in a character class, re2js's parser searches the rest of the pattern for `:]`.
+   * This is the work per character searched.
+   */
   searchedCharacter: 5,
 } as const;
 const bytesPer = { instruction: 300, optionalCopy: 900, parsedRange: 32 } as const;
 
-/** The most ranges in a Unicode class such as `\pL`, and in any other named class such as `\w`. */
+/**
+ * The maximum number of ranges in a Unicode class such as `\pL`, and in any other named class such
+ * as `\w`.
+ */
 const rangesIn = { unicodeClass: 1000, namedClass: 8 } as const;
-/** Ignoring case adds few ranges to a class, because the other cases of neighbors are adjacent. */
+/**
+ * Making a character class case-insensitive adds about one range to it for every this many
+ * characters in the class. It adds so few because the other-case forms of adjacent characters are
+ * usually adjacent too.
+ */
 const charactersPerFoldedRange = 8;
 const maxFoldedRanges = 1500;
-/** No character above this one has another case. */
+/** The highest code point that case folding affects. */
 const lastFolded = 0x1_e943;
-/** re2js refuses higher counts. */
+/** The highest repetition count that re2js accepts. */
 const maxCount = 1000;
 
 const character = String.raw`\\x\{[\da-fA-F]*\}?|\\x[\da-fA-F]{2}|\\[0-7]{1,3}|\\?.`;
@@ -69,25 +86,28 @@ const classItemSyntax = new RegExp(
   'suy',
 );
 
-/** The instructions of a part of a pattern, and the character ranges in all of them. */
+/**
+ * The number of instructions in part of a pattern, and the total number of character ranges in
+ * them.
+ */
 interface Size {
   instructions: number;
   ranges: number;
 }
 
-/** An open group, or the whole pattern. */
+/** A parenthesized group that has not been closed yet, or the whole pattern. */
 interface Scope {
   readonly at: number;
   readonly totalBefore: Size;
-  /** The tokens of the current alternative, not counting literal characters. */
+  /** The number of tokens in the current alternative, not counting literal characters. */
   pieces: number;
-  /** The same for the previous alternative, if there is one. */
+  /** The value of `pieces` for the previous alternative, if there is one. */
   piecesBefore?: number;
 }
 
 type Groups = Partial<Record<string, string>>;
 
-/** Takes time linear in the length of the pattern. */
+/** Estimates the cost of compiling a pattern, in time linear in its length. */
 export function costOfPattern(pattern: string): PatternCost {
   return new Estimate(pattern).cost();
 }
@@ -95,13 +115,19 @@ export function costOfPattern(pattern: string): PatternCost {
 class Estimate {
   readonly #pattern: string;
   #at = 0;
-  /** Every program has instructions for failure and for a match, and may have an empty one. */
+  /**
+   * Start at three instructions, because every compiled pattern has a fail and a match instruction,
+   * and may also have an empty one.
+   */
   readonly #total: Size = { instructions: 3, ranges: 0 };
   #scope: Scope = { at: 0, totalBefore: { ...this.#total }, pieces: 0 };
   readonly #outerScopes: Scope[] = [];
-  /** The total before the operand to which a repetition would apply. */
+  /**
+   * The value of `#total` just before the most recent character, class or group. If a repetition
+   * operator follows, the difference is the size of what it repeats.
+   */
   #operandStart: Size = { ...this.#total };
-  /** Stays true after the first `(?i`, wherever its scope ends. */
+  /** Set by the first `(?i` and never cleared, even after the flag's scope ends. */
   #ignoresCase = false;
   #parsedRanges = 0;
   #optionalCopies = 0;
@@ -148,10 +174,10 @@ class Estimate {
     else this.#addOperand(this.#rangesOf(groups));
   }
 
-  /** Reads up to the closing bracket, and returns the number of ranges. */
+  /** Consumes a character class up to its closing bracket, and returns the number of ranges. */
   #readClass(): number {
     let ranges = 1;
-    // A bracket in the first place is a member of the class.
+    // A closing bracket in the first position is a literal member of the class.
     do {
       if (this.#pattern.startsWith('[:', this.#at)) this.#searchRest();
       ranges += this.#rangesOf(this.#read(classItemSyntax)[1]);
@@ -211,7 +237,7 @@ class Estimate {
   #repeat(min: number, max: number): void {
     const copies = Math.min(Math.max(max, 1), maxCount);
     const [total, start] = [this.#total, this.#operandStart];
-    // Each optional copy takes one more instruction, and a loop two.
+    // Each optional repetition needs one extra instruction, and a loop needs two.
     const choices = Math.max(0, copies - min) + 2;
     this.#optionalCopies += choices;
     total.instructions += (copies - 1) * (total.instructions - start.instructions) + choices;
@@ -227,7 +253,7 @@ class Estimate {
   }
 }
 
-/** An upper bound for the code point of a character in a class, which may be an escape. */
+/** Returns an upper bound on the code point of a class member, which may be an escape sequence. */
 function highestValueOf(text: string): number {
   if (text.startsWith('\\x{')) return Number.parseInt(text.slice(3), 16) || 0;
   return text.startsWith('\\') ? 0o777 : (text.codePointAt(0) ?? 0);

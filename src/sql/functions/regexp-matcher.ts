@@ -4,15 +4,18 @@ import { sqlError } from '../own-sql.ts';
 import type { Call } from './call.ts';
 import type { Reservation } from './meter.ts';
 
-/** The automaton of a pattern starts afresh when its states reach this size. */
+/** A pattern's DFA cache is flushed when its states reach this size. */
 const maxStatesBytes = 8 * 1024 * 1024;
-/** A text is decoded and matched in pieces of this size, so it is never copied as a whole. */
+/** The input is decoded and matched in chunks of this size, so that it is never copied in full. */
 const pieceBytes = 4096;
 const work = { byte: 12, newState: 1000, instructionOfNewState: 100 } as const;
 
-/** What re2js takes for the character after the last one. */
+/** The pseudo-character that re2js uses for the end of the input. */
 const endOfText = -1;
-/** The bit with which re2js marks the start of the text, in a context or a start condition. */
+/**
+ * The flag with which re2js marks the start of the input. It appears both in the context passed to
+ * the DFA and in the start condition of an anchored pattern.
+ */
 const beginningOfText = 4;
 const atBeginning = { context: () => beginningOfText };
 
@@ -20,32 +23,35 @@ const atBeginning = { context: () => beginningOfText };
 interface State {
   readonly isMatch: boolean;
   readonly nfaStates: readonly number[];
-  /** The known transitions by class of character, for each of the two kinds of search. */
+  /**
+   * The cached transitions by character class, for unanchored and anchored searches respectively.
+   */
   readonly next: readonly (State | null)[] | null;
   readonly nextAnchored: readonly (State | null)[] | null;
 }
 
 /**
- * A compiled pattern. It steps through re2js's lazy DFA itself, because the library's own loops
- * cannot be interrupted and do not report the memory of the states that they create.
+ * A compiled pattern. It drives re2js's lazy DFA directly, because the library's own loops cannot
+ * be interrupted and do not report the memory used by the states they create.
  */
 export class Matcher {
-  /** Covers the program, and the states that have been created so far. */
+  /** The memory reserved for the compiled program and the DFA states created so far. */
   readonly memory: Reservation;
   readonly #dfa: RE2Set['dfa'];
   readonly #isAnchored: boolean;
   readonly #workPerState: number;
   #statesBytes = 0;
 
-  /** @throws DqliteError for a pattern with a syntax error */
+  /** @throws DqliteError if the pattern has a syntax error */
   constructor(pattern: string, memory: Reservation) {
-    // Unlike RE2JS.compile, a set skips the one-pass analysis, whose time can be cubic.
+    // Use an RE2Set because, unlike RE2JS.compile, it skips the one-pass analysis, which can take
+    // cubic time.
     const set = new RE2Set(RE2Set.UNANCHORED, 0, maxStatesBytes);
     try {
       set.add(pattern);
       set.compile();
     } catch (error) {
-      // A RangeError: the pattern is nested so deeply that it has exhausted the stack.
+      // A RangeError means that the pattern is nested deeply enough to overflow the stack.
       if (!(error instanceof RE2JSException || error instanceof RangeError)) throw error;
       throw sqlError(`REGEXP: ${error.message.slice(0, 300)}`);
     }
@@ -55,7 +61,10 @@ export class Matcher {
     this.#workPerState = work.newState + set.prog.numInst() * work.instructionOfNewState;
   }
 
-  /** Whether the pattern matches somewhere in this UTF-8 text. @throws DqliteError */
+  /**
+   * Returns whether the pattern matches anywhere in the UTF-8 `text`.
+   * @throws DqliteError
+   */
   test(text: Uint8Array, call: Call): boolean {
     let state: State = this.#dfa.start(atBeginning, 0);
     for (let start = 0; start < text.length && !this.#isDecided(state); ) {
@@ -102,7 +111,10 @@ export class Matcher {
   }
 }
 
-/** Ends a piece between two characters. A character has at most three continuation bytes. */
+/**
+ * Returns the end of the chunk at `start`, extended to a character boundary. A character has at
+ * most three continuation bytes.
+ */
 function endOfPiece(text: Uint8Array, start: number): number {
   let end = Math.min(start + pieceBytes, text.length);
   for (const last = end + 3; end < last && ((text[end] ?? 0) & 0xc0) === 0x80; ) end++;

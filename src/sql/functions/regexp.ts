@@ -4,25 +4,31 @@ import { type Meter, Reservation, uncountedBytes } from './meter.ts';
 import { costOfPattern, workPerCharacter } from './regexp-cost.ts';
 import { Matcher } from './regexp-matcher.ts';
 
-/** The limits for one pattern. The length is that of LIKE and GLOB. */
+/** The limits for a single pattern. The length limit is the same as for LIKE and GLOB. */
 const patternLimits = { length: 50_000, instructions: 100_000, work: 250_000_000 } as const;
 
-/** The limits for the compiled patterns of one engine. */
+/** The limits for an engine's cache of compiled patterns. */
 const cacheLimits = {
   patterns: 64,
-  /** While a statement runs. The pattern in use is kept even if it is larger. */
+  /**
+   * The limit on the cache's total size while a statement is running. The pattern in use is kept
+   * even if it alone is larger.
+   */
   bytes: 32 * 1024 * 1024,
-  /** Between statements. */
+  /** The limit on the cache's total size while no statement is running. */
   idleBytes: uncountedBytes / 2,
 } as const;
 
-/** `text REGEXP pattern`, with the syntax of RE2. The time is linear in the text, whatever the pattern is. */
+/**
+ * Implements `text REGEXP pattern` with RE2 syntax. Matching takes time linear in the length of the
+ * text, for any pattern.
+ */
 export class RegexpFunction implements ScalarFunction {
   readonly name = 'regexp';
   readonly argumentCount = 2;
   readonly deterministic = true;
   readonly #meter: Meter;
-  /** The least recently used pattern comes first. */
+  /** The compiled patterns, keyed by their source, with the least recently used one first. */
   readonly #cache = new Map<string, Matcher>();
   #newest: Matcher | undefined;
   #wasUsed = false;
@@ -37,7 +43,7 @@ export class RegexpFunction implements ScalarFunction {
     return this.#matcherFor(call.text(0), call).test(call.bytes(1), call) ? 1n : 0n;
   }
 
-  /** Drops the patterns that only a running statement may keep. */
+  /** Shrinks the cache to the smaller size limit that applies between statements. */
   statementEnded(): void {
     if (this.#wasUsed) this.#evict(cacheLimits.idleBytes);
     this.#wasUsed = false;
@@ -77,7 +83,7 @@ export class RegexpFunction implements ScalarFunction {
     }
   }
 
-  /** Shrinks the cache to this size, and leaves room for one more pattern. */
+  /** Shrinks the cache to `maxBytes`, leaving room for one more pattern. */
   #evict(maxBytes: number): void {
     let bytes = 0;
     for (const { memory } of this.#cache.values()) bytes += memory.bytes;
@@ -91,7 +97,10 @@ export class RegexpFunction implements ScalarFunction {
   }
 }
 
-/** Rewrites SQLite's `\u00e9` as RE2's `\x{00e9}`. Other escapes and quoted text are skipped. */
+/**
+ * Rewrites Unicode escapes in the form that SQLite's REGEXP accepts, such as `\u00e9`, to RE2's
+ * form, `\x{00e9}`. Other escapes and text quoted with `\Q…\E` are left unchanged.
+ */
 function withoutUnicodeEscapes(pattern: string): string {
   return pattern.replace(/\\(?:u([\da-fA-F]{4})|Q.*?(?:\\E|$)|.)/gs, (sequence, digits?: string) =>
     digits === undefined ? sequence : `\\x{${digits}}`,

@@ -4,7 +4,7 @@ import type { Call, ScalarFunction } from './call.ts';
 const pieceBytes = 65_536;
 const work = { hash: 2000, byte: 2 } as const;
 
-/** `sha256(x)`, as a blob. */
+/** Implements `sha256(x)`, which returns a blob. */
 export function sha256Function(host: EngineHost): ScalarFunction {
   return {
     name: 'sha256',
@@ -14,7 +14,7 @@ export function sha256Function(host: EngineHost): ScalarFunction {
   };
 }
 
-/** The statement can be interrupted between two pieces. */
+/** Splits the argument into chunks, so that the statement can be interrupted between them. */
 function* piecesOf(call: Call): Iterable<Uint8Array> {
   const bytes = call.bytes(0);
   call.spend(work.hash);

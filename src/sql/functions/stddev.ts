@@ -1,17 +1,23 @@
 import { resultCode } from '../../vfs/files/sqlite-codes.ts';
 import type { Call, Calls } from './call.ts';
 
-/** The aggregate and window function `stddev(x)`: the standard deviation of a sample. */
+/** Implements the aggregate and window function `stddev(x)`, the sample standard deviation. */
 export class StandardDeviation {
   readonly #calls: Calls;
-  /** By the address that SQLite allocates for each group. */
+  /**
+   * The running sums of each group, keyed by the address of the aggregate context that SQLite
+   * allocates for it.
+   */
   readonly #groups = new Map<number, ExactSums>();
 
   constructor(calls: Calls) {
     this.#calls = calls;
   }
 
-  /** A row enters the group (1), or leaves the window (-1). Such a call has no result. */
+  /**
+   * Adds a row to the group (`direction` 1) or removes it from the window (-1). These calls have no
+   * result.
+   */
   change(context: number, call: Call, direction: 1 | -1): null {
     if (call.isNull(0)) return null;
     const { api } = this.#calls;
@@ -27,7 +33,10 @@ export class StandardDeviation {
     return null;
   }
 
-  /** @param isFinal SQLite frees the group after this call */
+  /**
+   * Returns the standard deviation of the current group or window.
+   * @param isFinal true if SQLite frees the group after this call
+   */
   value(context: number, isFinal: boolean): number {
     const group = this.#calls.api.sqlite3_aggregate_context(context, 0);
     const sums = this.#groups.get(group);
@@ -38,17 +47,24 @@ export class StandardDeviation {
 
 const bits = new DataView(new ArrayBuffer(8));
 
-/** Enough leading bits of an integer that converting them to a float loses nothing more. */
+/**
+ * The number of leading bits kept from a big integer. It is large enough that the truncation does
+ * not affect the precision of the resulting float.
+ */
 const keptBits = 120;
 
 /**
- * The sum of some floats and of their squares, without rounding. With floating-point sums, a large
- * value that has left a window would leave an error behind that swamps the small ones.
+ * Keeps the exact sum of a set of floats, and the exact sum of their squares. With floating-point
+ * sums, a large value that has left the window would leave a rounding error that swamps the small
+ * values.
  */
 class ExactSums {
   #count = 0;
   #infinities = 0;
-  /** `#sum` counts in units of 2 ** `#exponent`, and `#squares` in the square of that. */
+  /**
+   * The scale of the sums. `#sum` is in units of 2 ** `#exponent`, and `#squares` in the square of
+   * that unit.
+   */
   #exponent = 1023;
   #sum = 0n;
   #squares = 0n;
@@ -70,7 +86,10 @@ class ExactSums {
     this.#squares += signed * units;
   }
 
-  /** 0 for fewer than two values, as on libSQL's server. NaN, which is NULL in SQL, with an infinity. */
+  /**
+   * The standard deviation. It is 0 for fewer than two values, as in libSQL's server, and NaN (NULL
+   * in SQL) if any value is infinite.
+   */
   get deviation(): number {
     const count = this.#count;
     if (count < 2) return 0;
@@ -82,7 +101,7 @@ class ExactSums {
   }
 }
 
-/** A finite float is exactly `mantissa * 2 ** exponent`. */
+/** Decomposes a finite float exactly into `mantissa * 2 ** exponent`. */
 function partsOf(value: number): { mantissa: bigint; exponent: number } {
   bits.setFloat64(0, value);
   const exponent = Math.max(1, (bits.getUint16(0) >> 4) & 0x7ff) - 1075;

@@ -8,25 +8,28 @@ import { Call, type Calls } from './call.ts';
 export interface TableFunction {
   readonly name: string;
   readonly column: string;
-  /** Each one is a hidden column, too. */
+  /** The parameter names. Each is also a hidden column. */
   readonly parameters: readonly string[];
-  /** So many of the first parameters must be given. */
+  /** The number of leading parameters that are required. */
   readonly required: number;
-  /** Reads a given argument, in the type that the function wants. */
+  /** Reads a supplied argument as the type that the function expects. */
   argument(call: Call, index: number): SqlValue;
-  /** An argument that was not given is undefined. @throws DqliteError */
+  /**
+   * Starts a scan. Omitted arguments are undefined.
+   * @throws DqliteError
+   */
   scan(args: readonly (SqlValue | undefined)[], call: Call): Scan;
 }
 
 /** The result of a table-valued function. */
 interface Scan {
-  /** The values of the column. Each must take constant time, and none may throw. */
+  /** The values of the column. Producing each one must take constant time and must not throw. */
   readonly rows: Iterator<SqlValue>;
   /** The values of the hidden columns. */
   readonly hidden: readonly (SqlValue | undefined)[];
 }
 
-// The structures of https://www.sqlite.org/vtab.html, with pointers of four bytes.
+// The layouts of the structures in https://www.sqlite.org/vtab.html, with 4-byte pointers.
 const moduleLayout = {
   bytes: 100,
   methodsAt: {
@@ -54,12 +57,12 @@ const planLayout = {
 const constraintLayout = { bytes: 12, columnAt: 0, operatorAt: 4, usableAt: 5 } as const;
 const usageLayout = { bytes: 8, argumentAt: 0, omitAt: 4 } as const;
 const equals = 2;
-/** SQLITE_VTAB_INNOCUOUS: views and triggers may use the function, also without `trusted_schema`. */
+/** SQLITE_VTAB_INNOCUOUS lets views and triggers use the function even without `trusted_schema`. */
 const innocuous = 2;
-/** SQLITE_CONSTRAINT from xBestIndex: SQLite has to choose another order of the tables. */
+/** SQLITE_CONSTRAINT, which xBestIndex returns to make SQLite choose a different join order. */
 const unusablePlan = 19;
 
-/** The methods of `sqlite3_module` that these functions have. */
+/** The `sqlite3_module` methods that these functions implement. */
 export type ModuleMethod = keyof typeof moduleLayout.methodsAt;
 
 interface Table {
@@ -70,27 +73,30 @@ interface Table {
 
 interface Cursor {
   readonly table: Table;
-  /** The call that has started the scan, and holds its memory. */
+  /** The call that started the scan, which owns the scan's memory. */
   call: Call | undefined;
   scan: Scan;
   row: IteratorResult<SqlValue>;
   rowNumber: number;
 }
 
-/** Shows table-valued functions to SQLite as virtual tables that exist without a CREATE. */
+/**
+ * Exposes table-valued functions to SQLite as eponymous virtual tables, which exist without a
+ * CREATE statement.
+ */
 export class TableFunctions {
   readonly #calls: Calls;
   readonly #sources: readonly TableFunction[];
   readonly #tables = new Map<number, Table>();
   readonly #cursors = new Map<number, Cursor>();
 
-  /** @param sources SQLite names each by its index */
+  /** @param sources the functions, which SQLite identifies by index */
   constructor(calls: Calls, sources: readonly TableFunction[]) {
     this.#calls = calls;
     this.#sources = sources;
   }
 
-  /** What SQLite calls. */
+  /** The callbacks that SQLite invokes. */
   get methods(): Record<ModuleMethod, (...parameters: number[]) => number> {
     const { memory } = this.#calls.core.build;
     const free = (known: Map<number, unknown>, pointer: number): number => {
@@ -125,7 +131,10 @@ export class TableFunctions {
     };
   }
 
-  /** Makes the `sqlite3_module`, which is never freed. @param pointers of `methods` */
+  /**
+   * Allocates the `sqlite3_module`, which is never freed.
+   * @param pointers the function pointers for `methods`
+   */
   createModule(pointers: Readonly<Record<ModuleMethod, number>>): number {
     const module = this.#allocate(moduleLayout.bytes);
     assert(module !== 0, 'a new build has memory');
@@ -154,7 +163,10 @@ export class TableFunctions {
     return resultCode.ok;
   }
 
-  /** Asks for the arguments, which SQLite offers as constraints on the hidden columns. The plan's number has a bit for each given one. */
+  /**
+   * Implements xBestIndex by claiming the arguments, which SQLite presents as constraints on the
+   * hidden columns. The plan number has one bit set for each supplied argument.
+   */
   #plan(table: Table, plan: number): number {
     const { view } = this.#calls.core.build.memory;
     const { name, parameters, required } = table.source;
@@ -228,7 +240,7 @@ export class TableFunctions {
     return code;
   }
 
-  /** Memory that is filled with zeros; 0 when there is none. */
+  /** Allocates zeroed memory. Returns 0 if memory is exhausted. */
   #allocate(sizeBytes: number): number {
     const { memory } = this.#calls.core.build;
     const pointer = memory.allocate(sizeBytes);

@@ -3,24 +3,28 @@ import type { CoreConnection } from '../engines/core.ts';
 import { atomically, quotedName, runOwn, sqlError } from '../own-sql.ts';
 
 /*
- * CREATE INDEX name ON table (libsql_vector_idx(column, 'option=value', …)) makes a graph in libSQL. Here it is an ordinary index on
- * an expression, which holds no vectors: it tells `vector_top_k` what to search.
+ * In libSQL, CREATE INDEX name ON table (libsql_vector_idx(column, 'option=value', …)) builds a
+ * graph. Here it creates an ordinary expression index that stores no vectors, and only tells
+ * `vector_top_k` what to search.
  */
 
-/** The options of a vector index that have a meaning here. The others tune libSQL's graph. */
+/**
+ * The options of a libSQL vector index that this server uses. The other options only tune libSQL's
+ * nearest-neighbor graph, which this server does not build.
+ */
 export interface IndexOptions {
   readonly metric: 'cosine' | 'l2';
-  /** Undefined: the column's type names none. */
+  /** Undefined if the column's type does not specify the dimensions. */
   readonly dimensions: number | undefined;
 }
 
-/** What a CREATE INDEX with `libsql_vector_idx` says. */
+/** A parsed CREATE INDEX statement that uses `libsql_vector_idx`. */
 export interface VectorIndex extends IndexOptions {
   readonly table: string;
   readonly column: string;
-  /** The place in the text behind the last argument of the function. */
+  /** The offset in the SQL just past the function's last argument. */
   readonly argumentsEnd: number;
-  /** Of a partial index. */
+  /** The WHERE clause of a partial index. */
   readonly condition: string | undefined;
 }
 
@@ -38,7 +42,11 @@ export function indexOptionsOf(options: readonly string[]): IndexOptions {
   return { metric, dimensions: dimensions === undefined ? undefined : Number(dimensions) };
 }
 
-/** Reads a CREATE INDEX that SQLite has accepted. Undefined: it is no vector index on a column. @throws DqliteError */
+/**
+ * Parses a CREATE INDEX statement that SQLite has accepted. Returns undefined if it is not a vector
+ * index on a column.
+ * @throws DqliteError
+ */
 export function vectorIndexOf(sql: string): VectorIndex | undefined {
   const lexer = new SqlLexer(sql);
   while (lexer.next() && !lexer.is('ON'));
@@ -57,8 +65,9 @@ export function vectorIndexOf(sql: string): VectorIndex | undefined {
 }
 
 /**
- * Runs a CREATE INDEX that calls `libsql_vector_idx`. The function cannot see the type of its column, so the dimensions of
- * F32_BLOB(n) become another option.
+ * Runs a CREATE INDEX statement that calls `libsql_vector_idx`. That SQL function cannot see its
+ * column's declared type, such as F32_BLOB(n), so the number of dimensions, n, is appended to its
+ * arguments as an extra option.
  * @throws DqliteError
  */
 export function createVectorIndex(connection: CoreConnection, sql: string): void {
@@ -74,7 +83,10 @@ export function createVectorIndex(connection: CoreConnection, sql: string): void
   });
 }
 
-/** Makes the vector indexes on a column again, if its type now names other dimensions. @throws DqliteError */
+/**
+ * Recreates the vector indexes on a column if its type now specifies different dimensions.
+ * @throws DqliteError
+ */
 export function resizeVectorIndexes(
   connection: CoreConnection,
   table: string,

@@ -6,11 +6,18 @@ import { vectorIndexOf } from './vector-index.ts';
 
 const distanceFunctions = { cosine: 'vector_distance_cos', l2: 'vector_distance_l2' } as const;
 
-/** A search compiles several statements. SQLite itself checks the time while they run. */
+/**
+ * The estimated CPU cost of a search, in roughly nanoseconds. `search` is the fixed cost of
+ * compiling several internal statements. Running them needs no estimate, because SQLite calls the
+ * progress handler during that time.
+ */
 const work = { search: 200_000, schemaCharacter: 100, key: 500, keyByte: 4 } as const;
 const bytesPerKey = 64;
 
-/** `vector_top_k(index, vector, k)`: the keys of the k nearest rows, the nearest first. It compares the vector with every row. */
+/**
+ * Implements `vector_top_k(index, vector, k)`, which returns the keys of the k nearest rows,
+ * nearest first. It is an exhaustive search over all rows.
+ */
 export const vectorTopK: TableFunction = {
   name: 'vector_top_k',
   column: 'id',
@@ -34,7 +41,7 @@ export const vectorTopK: TableFunction = {
     const index = typeof sql === 'string' ? vectorIndexOf(sql) : undefined;
     if (index === undefined) throw refusal(`index not found: ${name.slice(0, 100)}`);
     const column = quotedName(index.column);
-    // The condition may end with a comment.
+    // The newline is needed because the condition may end with a comment.
     const search = `SELECT ${keyOf(connection, index.table)} FROM main.${quotedName(index.table)}
       WHERE ${column} IS NOT NULL AND (${index.condition ?? '1'}\n)
       ORDER BY ${distanceFunctions[index.metric]}(${column}, vector32(?)) NULLS LAST LIMIT ?`;
@@ -52,7 +59,10 @@ function lengthOf(value: SqlValue | undefined): number {
   return typeof value === 'string' || value instanceof Uint8Array ? value.length : 0;
 }
 
-/** The rowid, or the primary key of a table without one. @throws DqliteError */
+/**
+ * Returns the column that identifies a row: the rowid, or the primary key of a table without one.
+ * @throws DqliteError
+ */
 function keyOf(connection: CoreConnection, table: string): string {
   const withoutRowid = "SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND wr";
   const columns = runOwn(connection, "SELECT name, pk FROM pragma_table_xinfo(?, 'main')", table);

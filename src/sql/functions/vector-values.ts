@@ -2,21 +2,28 @@ import { sqlError } from '../own-sql.ts';
 import type { Call } from './call.ts';
 
 /*
- * A vector is a blob of 32-bit floats, little-endian, as in libSQL. A blob of odd length ends with a byte for its type, which is 1
- * for these floats. As a text a vector is written like an array of JSON: [1,2.5,-3].
+ * As in libSQL, a vector is a blob of little-endian 32-bit floats. A blob of odd length ends with a
+ * type byte, which is 1 for this format. The text form of a vector looks like a JSON array:
+ * [1,2.5,-3].
  */
 
 export const floatBytes = 4;
 const float32Type = 1;
 const maxDimensions = 65_536;
-/** No float needs more characters, also with blanks around it. */
+/**
+ * The maximum length of a vector in text form. It allows 64 characters per float, which is ample
+ * even with surrounding whitespace.
+ */
 const maxTextLength = 64 * maxDimensions;
 
 const work = { textByte: 20, parsedFloat: 300, printedFloat: 2000 } as const;
 
 const decimal = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 
-/** The floats of a blob, without a copy. @throws DqliteError */
+/**
+ * Returns the floats in a blob, without copying them.
+ * @throws DqliteError
+ */
 export function floatsOfBlob(blob: Uint8Array): Uint8Array {
   const isTyped = blob.length % 2 === 1;
   if (isTyped && blob.at(-1) !== float32Type) {
@@ -53,7 +60,7 @@ export function floatsOfText(bytes: Uint8Array, call: Call): Uint8Array {
   return floats;
 }
 
-/** The text from which `floatsOfText` makes the same floats again. */
+/** Formats floats as a string that `floatsOfText` parses back to the same values. */
 export function textOfFloats({ buffer, byteOffset, length }: Uint8Array, call: Call): string {
   const view = new DataView(buffer, byteOffset, length);
   const numbers = Array.from({ length: length / floatBytes }, (_, i) => {
@@ -63,7 +70,10 @@ export function textOfFloats({ buffer, byteOffset, length }: Uint8Array, call: C
   return `[${numbers.join()}]`;
 }
 
-/** The number with the fewest digits that stands for this 32-bit float. Nine are always enough. */
+/**
+ * Returns the number with the fewest digits that rounds to this 32-bit float. Nine digits are
+ * always enough.
+ */
 function shortest(value: number): number {
   for (let digits = 6; digits < 9; digits++) {
     const rounded = Number(value.toPrecision(digits));

@@ -7,12 +7,12 @@ import type { Call, ScalarFunction } from './call.ts';
 import { indexOptionsOf } from './vector-index.ts';
 import { floatBytes, floatsOfBlob, floatsOfText, textOfFloats } from './vector-values.ts';
 
-/** Takes the addresses of two vectors, and the size of each. */
+/** Computes the distance between two vectors, given their addresses and their common size. */
 type Distance = (one: number, other: number, sizeBytes: number) => number;
 
 const workPerOption = 1000;
 
-/** libSQL's functions for vectors of 32-bit floats. */
+/** Implements libSQL's functions for vectors of 32-bit floats. */
 export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
   const distances = instantiate('vectorDistance', { memory: core.build.memory.shared }) as Record<
     'cosine' | 'l2',
@@ -33,7 +33,8 @@ export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
     argumentCount: 2,
     deterministic: true,
     run(call) {
-      // The second argument may make the memory grow, which empties every view of it.
+      // Keep only the offset and length, because reading the second argument may grow the memory
+      // and detach all views.
       const { byteOffset, length } = first.read(call);
       const other = second.read(call);
       if (other.length !== length) {
@@ -59,7 +60,10 @@ export function vectorFunctions(core: SqliteCore): ScalarFunction[] {
   ];
 }
 
-/** The key of a vector index is always NULL. The index only keeps out what would make every search fail. */
+/**
+ * Validates a value for a vector index, and returns the index key, which is always NULL. The index
+ * exists only to reject values that would make every search fail.
+ */
 function checkIndexed(call: Call, vector: VectorArgument): null {
   if (call.count === 0 || call.isNull(0)) return null;
   call.spend(call.count * workPerOption);
@@ -70,12 +74,15 @@ function checkIndexed(call: Call, vector: VectorArgument): null {
   throw sqlError(`vector index(insert): dimensions are different: ${given} != ${dimensions}`);
 }
 
-/** Reads one argument of calls as a vector. A search passes the same text for each row, so the last one stays converted. */
+/**
+ * Reads one argument of a function as a vector. A search passes the same query string for every
+ * row, so the last conversion is cached.
+ */
 class VectorArgument {
   readonly #core: SqliteCore;
   readonly #index: number;
   #text: Uint8Array | undefined;
-  /** The floats of that text, in the engine's memory. */
+  /** The address of the floats parsed from `#text`, in the engine's memory. */
   #pointer = 0;
   #sizeBytes = 0;
 
@@ -84,7 +91,10 @@ class VectorArgument {
     this.#index = index;
   }
 
-  /** The floats, as a view of the engine's memory. @throws DqliteError */
+  /**
+   * Returns the floats as a view of the engine's memory.
+   * @throws DqliteError
+   */
   read(call: Call): Uint8Array {
     const type = call.type(this.#index);
     if (type === storageClass.blob) return floatsOfBlob(call.bytes(this.#index));
@@ -105,7 +115,7 @@ class VectorArgument {
     const copy = text.slice();
     this.#text = undefined;
     memory.free(this.#pointer);
-    // SQLite gives no memory of the size 0.
+    // Add one byte, because SQLite's allocator returns NULL for a size of 0.
     this.#pointer = memory.allocate(floats.length + 1);
     if (this.#pointer === 0) throw outOfMemory(this.#core);
     memory.bytes.set(floats, this.#pointer);

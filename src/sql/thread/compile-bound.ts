@@ -4,16 +4,20 @@ import type { Connection, Statement } from '../engine.ts';
 import { isBlankFrom } from '../statement-text.ts';
 import type { BoundText, Taken } from './messages.ts';
 
-/** The start of a text. */
+/** The position at the start of the input. */
 export const nothingTaken: Taken = { sql: 0, types: 0, values: 0 };
 
-/** A statement with its parameters, and where the next one begins. */
+/** A statement with its parameters bound, and the position of the next statement. */
 export interface Compiled {
   readonly statement: Statement;
   readonly taken: Taken;
 }
 
-/** Compiles the next statement of a text, and binds as many parameters as it wants. @param kept the whole text, compiled */
+/**
+ * Compiles the next statement in `text`, and binds as many parameters as it needs.
+ * @param kept an already compiled statement for the whole of `text`, to use instead of compiling it
+ * again
+ */
 export function compileBound(
   connection: Connection,
   text: BoundText,

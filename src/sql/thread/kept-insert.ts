@@ -2,13 +2,18 @@ import { firstKeyword } from '../../base/sql-kinds.ts';
 import type { Statement } from '../engine.ts';
 
 /**
- * Keeps the last statement of an open transaction compiled, if it is an INSERT with parameters. A bulk load repeats one such statement, and
- * compiling it takes as long as running it. Only the very next statement can take it, so nothing has changed the connection in between.
+ * Caches the last statement of an open transaction if it is a parameterized INSERT. A bulk load
+ * repeats one such statement, and compiling it takes as long as running it. Only the very next
+ * statement can reuse it, so the connection cannot have changed in between.
  */
 export class KeptInsert {
   #kept: { readonly sql: Buffer; readonly statement: Statement } | undefined;
 
-  /** Takes a statement that has run without a failure, and was reset. Frees it unless it is worth keeping. @param text its request */
+  /**
+   * Takes ownership of a statement that has succeeded and been reset, and either caches or
+   * finalizes it.
+   * @param text the SQL of the request
+   */
   offer(statement: Statement, text: Uint8Array): void {
     const isInsert =
       statement.parameterCount > 0 &&
@@ -23,7 +28,10 @@ export class KeptInsert {
     this.#kept = { sql, statement };
   }
 
-  /** Call this before every statement. Returns the kept one if it has this text. */
+  /**
+   * Returns the cached statement if it matches `text`, and finalizes it otherwise. Call this before
+   * every statement.
+   */
   take(text: Uint8Array): Statement | undefined {
     const kept = this.#kept;
     this.#kept = undefined;
@@ -32,7 +40,7 @@ export class KeptInsert {
     return undefined;
   }
 
-  /** The connection is closed, with all its statements. */
+  /** Drops the cached statement when its connection, which frees all statements, is closed. */
   forget(): void {
     this.#kept = undefined;
   }

@@ -1,34 +1,46 @@
-/** A statement that has run for less than this time on a thread is short: it goes before others. */
+/**
+ * A statement that ran for less than this on an SQL thread is considered short, and is scheduled
+ * ahead of others next time.
+ */
 const shortMs = 1000;
 
-/** A write that has run for this time on a thread does not begin on the main thread the next time. */
+/**
+ * A write that ran at least this long on an SQL thread goes straight to an SQL thread next time,
+ * without being tried on the main thread.
+ */
 const longMs = 50;
 
-/** How many texts are remembered. */
+/** The maximum number of statements to remember. */
 const maxTexts = 1000;
-/** How much of a text is compared. */
+/** Only this many leading bytes of the SQL are compared. */
 const comparedBytes = 200;
 
-/** A statement, or something else that has its text. */
+/** Anything that has SQL text, such as a statement. */
 export interface Text {
   readonly sql: Uint8Array;
 }
 
-/** Remembers how long statements ran on a thread the last time. Applications send the same texts again and again. */
+/**
+ * Remembers how long each statement last ran on a thread, since applications send the same SQL
+ * repeatedly.
+ */
 export class KnownTexts {
-  /** Milliseconds by text, the newest last. */
+  /** Maps SQL to its last duration in milliseconds, with the most recent entry last. */
   readonly #texts = new Map<string, number>();
 
   wasShort({ sql }: Text): boolean {
     return (this.#texts.get(keyOf(sql)) ?? Number.POSITIVE_INFINITY) < shortMs;
   }
 
-  /** Small writes ask this, too. So their text is read only on a server that has had long statements. */
+  /**
+   * Returns true if the statement was slow the last time it ran. This is called for small writes
+   * too, so it avoids fetching their SQL until at least one statement has been recorded.
+   */
   wasLong(statement: Text): boolean {
     return this.#texts.size > 0 && (this.#texts.get(keyOf(statement.sql)) ?? 0) >= longMs;
   }
 
-  /** A statement has ended on a thread. */
+  /** Records the duration of a statement that finished on a thread. */
   ran({ sql }: Text, forMs: number): void {
     const key = keyOf(sql);
     this.#texts.delete(key);

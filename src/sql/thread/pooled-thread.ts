@@ -8,31 +8,39 @@ import type { LongStatement } from './sql-threads.ts';
 import type { ThreadJob } from './thread-job.ts';
 import type { SlicedThread } from './time-slices.ts';
 
-/** An SQL thread that runs. */
+/** A handle on a running SQL thread. */
 export interface SqlThread {
   post(message: ToSqlThread): void;
-  /** Ends the thread at once, also in the middle of a statement. */
+  /** Terminates the thread immediately, even in the middle of a statement. */
   terminate(): void;
 }
 
-/** An SQL thread, as the pool knows it. */
+/** The pool's bookkeeping for one SQL thread. */
 export class PooledThread {
-  /** The thread has started. */
+  /** True once the thread has finished starting up. */
   ready = false;
   job: ThreadJob | undefined;
-  /** The statement that the thread runs, or has run last. */
+  /** The statement that the thread is running, or ran last. */
   statement: LongStatement | undefined;
-  /** When the last statement has ended. */
+  /** When the last statement finished. */
   endedAt = 0 as Instant;
-  /** See FromSqlThread. */
+  /** True if the thread must be retired rather than reused. See `Ended.spent`. */
   spent = false;
-  /** See `PageChanges`. */
+  /**
+   * The temporary file for written pages that do not fit in the thread's memory. See `PageChanges`.
+   */
   spill: Spill | undefined;
-  /** See `Eviction.readers`. */
+  /**
+   * A shared word in which the thread announces the page frame that it is reading, so that the
+   * frame is not reused in the meantime. See `Eviction.readers`.
+   */
   readonly reader = new Int32Array(new SharedArrayBuffer(4));
-  /** How much memory the thread has given away with its pages. */
+  /**
+   * The number of slabs (blocks of page memory) that the thread has handed over to the main thread
+   * along with its written pages.
+   */
   usedSlabs = 0;
-  /** What the thread knows of the page memory. */
+  /** How many changes to page memory have been sent to the thread. */
   seenSlabs = 0;
   idle: Timer | undefined;
   readonly handle: SqlThread;
@@ -45,7 +53,7 @@ export class PooledThread {
     this.handle = create(this);
   }
 
-  /** The changes in the memory of pages since the last statement of this thread. */
+  /** Returns the changes to page memory since this thread's last statement. */
   takeChanges({ memory, nodes }: PageStore): Omit<PageChanges, 'spill'> {
     const { frames, slots } = memory;
     const changes: Omit<PageChanges, 'spill'> = {

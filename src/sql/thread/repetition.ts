@@ -9,15 +9,16 @@ import { exceedsConfinement, isDeterministic } from '../sqlite-failures.ts';
 import type { RepeatedText } from './messages.ts';
 
 /*
- * Work that moves to an SQL thread runs again there, although the client has seen some of its results. The same preconditions should
- * give the same results, but nothing relies on that: each result is compared with what the client has seen.
+ * Work that moves to an SQL thread is replayed there, even though the client has already seen some
+ * of its results. The same preconditions should produce the same results, but this is verified
+ * rather than assumed: every result is compared with what the client saw.
  */
 
-/** Keeps statements compiled from one repetition to the next. */
+/** Caches compiled statements between replays. */
 export interface KeptStatements {
-  /** Undefined: the statement has to be compiled. */
+  /** Returns undefined if the statement is not cached and has to be compiled. */
   take(sql: Uint8Array): Statement | undefined;
-  /** Keeps or frees a statement that has been reset. */
+  /** Caches or finalizes a statement that has been reset. */
   giveBack(statement: Statement): void;
 }
 
@@ -27,9 +28,13 @@ const noneKept: KeptStatements = {
 };
 
 /**
- * Runs a statement of a transaction again. On a newer version triggers and cascades may change another number of rows, which only
- * `total_changes()` shows: `drift` is that difference so far, and the result is the difference after this statement.
- * @throws DqliteError `notRepeated` when its outcome differs
+ * Replays one statement of a transaction.
+ *
+ * On a newer version of the database, triggers and cascades may change a different number of rows
+ * than they originally did, which is only visible through `total_changes()`. `drift` is how far
+ * that counter has diverged from the original run so far, and the return value is the divergence
+ * after this statement.
+ * @throws DqliteError `notRepeated` if the outcome differs
  */
 export function repeatStatement(
   connection: Connection,
@@ -49,7 +54,8 @@ export function repeatStatement(
   const digest = new RowDigest();
   let failure: string | undefined;
   try {
-    // The failure may have been the compiler's, so the compiler has to see the text again.
+    // Bypass the statement cache if the statement originally failed, since the error may have come
+    // from compiling it.
     run(connection, text, format, digest, outcome.failure === undefined ? kept : noneKept);
   } catch (error) {
     if (!(error instanceof DqliteError) || !isDeterministic(error)) throw error;
@@ -57,7 +63,9 @@ export function repeatStatement(
     failure = error.message;
   }
   if (failure !== outcome.failure) throw differs('another error');
-  // RAISE(ABORT) and RAISE(ROLLBACK) can have the same text. The rest must not replay in autocommit.
+  // Check that the transaction is still open. A matching error message does not prove it, because
+  // RAISE(ABORT) and RAISE(ROLLBACK) can have the same message. If the transaction was rolled back,
+  // the remaining statements must not be replayed in autocommit mode.
   if (connection.autocommit) throw differs('a rollback');
   connection.checkTransaction('local');
   if (outcome.rows !== undefined) compareRows(digest, outcome.rows);
@@ -68,9 +76,10 @@ export function repeatStatement(
 }
 
 /**
- * Makes the first rows of a read again, which the client has got. The next step of the statement finds the row behind them.
- * @param more what the first step has returned
- * @throws DqliteError `notRepeated` when the rows differ
+ * Reproduces and verifies the leading rows of a read, which the client already has. The statement's
+ * next step returns the row after them.
+ * @param more the result of the first step
+ * @throws DqliteError `notRepeated` if the rows differ
  */
 export function repeatRows(
   statement: Statement,
@@ -93,7 +102,7 @@ function run(
   const { failure, hasRow, rows } = text.outcome;
   const statement = kept.take(text.sql) ?? connection.prepare(text.sql).statement;
   if (statement === undefined) throw DqliteError.of('emptyStatement');
-  // A client may have wanted no more rows of a read.
+  // The client may have interrupted a read before its last row.
   const wasStopped = rows !== undefined && !rows.isWhole && failure === undefined;
   const step = (): void => {
     try {
@@ -113,9 +122,10 @@ function run(
     }
   };
   try {
-    // `compileBound` would free a kept statement when binding fails.
+    // Bind directly, because `compileBound` would finalize a cached statement if binding failed.
     new ParameterCursor(text).bind(statement, statement.parameterCount, true);
-    // As on the main thread, because a savepoint makes FTS5 write what it has collected.
+    // Use a savepoint, as the main thread did. A savepoint makes FTS5 flush its pending changes, so
+    // omitting it could change the result.
     if (statement.columnCount > 0 && isWrite(statement)) new Savepoint(connection).run(step);
     else step();
   } finally {
@@ -123,7 +133,10 @@ function run(
   }
 }
 
-/** Makes the messages that a client would get, until they have `rowCount` rows or the statement ends. */
+/**
+ * Encodes and digests the messages that a client would receive, until they contain `rowCount` rows
+ * or the statement finishes.
+ */
 function digestRows(
   statement: Statement,
   found: boolean,

@@ -6,53 +6,76 @@ import type { Wait, Waiter } from '../waiter.ts';
 import type { Text } from './known-texts.ts';
 import type { FromSqlThread, Job } from './messages.ts';
 
-/** A statement that takes too long for the main thread. See Job. */
+/** A statement that takes too long for the main thread. See `Job`. */
 export interface LongStatement
   extends Omit<Job, 'id' | 'database' | 'version' | 'changes' | 'stop'> {
-  /** Whose statement it is. No client can use all threads. */
+  /**
+   * The client that the statement belongs to. The pool uses this to keep any one client from
+   * occupying all threads.
+   */
   readonly client: string;
   readonly database: Database;
-  /** The version that the statement reads. A write makes the next version of the head. */
+  /**
+   * The database version that the statement reads. For a write, the changed pages become the next
+   * version after the newest one.
+   */
   readonly version: Version;
 }
 
-/** Runs long statements beside the main thread. */
+/** Runs long statements off the main thread. */
 export interface SqlThreads {
   run(statement: LongStatement): ThreadStatement;
-  /** The last statement with this text took so long that the next one should not stay on the main thread. */
+  /**
+   * Returns true if the same SQL ran so long last time that it should go straight to an SQL thread.
+   */
   wasLong(statement: Text): boolean;
 }
 
-/** A statement on an SQL thread, or the statements of an explicit transaction. */
+/** A handle on a statement, or on a whole explicit transaction, that runs on an SQL thread. */
 export interface ThreadStatement {
-  /** The last message of the present statement has not arrived. */
+  /** True until the current statement's final message has arrived. */
   readonly running: boolean;
-  /** `take` has not returned the last message of the present statement. Until it has, no other statement may begin. */
+  /**
+   * True until `take` has returned the current statement's final message. No other statement may
+   * start before then.
+   */
   readonly unfinished: boolean;
-  /** When a thread has begun the present statement. Undefined: it waits for a thread. */
+  /**
+   * When a thread started the current statement. Undefined while the statement is waiting for a
+   * thread.
+   */
   readonly beganAt: Instant | undefined;
-  /** The version that the first statement reads. One with `isOptimistic` gets the newest version when a thread begins it. */
+  /**
+   * The version that the first statement reads. With `isOptimistic`, it is updated to the newest
+   * version when a thread picks the statement up.
+   */
   readonly version: Version;
-  /** While the statement waits: a thread is starting. It may be for this statement. */
+  /**
+   * True if a thread is starting up, possibly for this statement. Only meaningful while the
+   * statement is waiting.
+   */
   readonly threadStarts: boolean;
-  /** The last statement has left a transaction open on the thread. */
+  /** True if the last statement left a transaction open on the thread. */
   readonly open: boolean;
-  /** The next message of the thread. Undefined: none has arrived. */
+  /** Returns the next message from the thread, or undefined if none has arrived. */
   take(): FromSqlThread | undefined;
-  /** Resumes the waiter when the next message arrives. Only for when `take` has none. */
+  /**
+   * Resumes the waiter when the next message arrives. Only call this after `take` has returned
+   * undefined.
+   */
   wait(waiter: Waiter): Wait;
-  /** The client has read the rows of one message. */
+  /** Acknowledges that the client has read one batch of rows. */
   more(): void;
   /**
-   * Stops the statement if it still runs. It fails with `interrupted`, within a tenth of a second. If it has no thread yet, that
-   * message is there when this returns.
-   * @param reason what the client has to hear instead of `interrupted`
+   * Interrupts the statement if it is still running, making it fail with `interrupted` within a
+   * tenth of a second. If it has no thread yet, the failure is already queued when this returns.
+   * @param reason the error to report to the client instead of `interrupted`
    */
   interrupt(reason?: ErrorName): void;
-  /** The reason that stopped the present statement. Undefined: there was none. */
+  /** The reason passed to `interrupt` for the current statement, if any. */
   readonly stoppedBy: ErrorName | undefined;
-  /** Runs another statement of the explicit transaction that the last one has left open. */
+  /** Runs another statement in the explicit transaction that the previous one left open. */
   next(statement: LongStatement): void;
-  /** Ends the explicit transaction, if one is open. */
+  /** Rolls back the explicit transaction, if one is open. */
   rollBack(): void;
 }

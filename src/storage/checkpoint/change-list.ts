@@ -2,7 +2,10 @@ import { bytesOfSlice, type PageSlice } from '../../pages/page-slice.ts';
 import { checkpointBlockBytes } from './format.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
 
-/** The databases in the slices of `PinnedState.changesSince`. The changes of each must be read before the next database is asked for. */
+/**
+ * Groups the slices of `PinnedState.changesSince` by database. Each database's changes must be
+ * consumed before the next database is requested.
+ */
 export async function* databasesIn(
   slices: AsyncIterable<PageSlice>,
 ): AsyncGenerator<DatabaseChange> {

@@ -4,12 +4,16 @@ import type { NewPlaces } from '../../pages/checkpoint-port.ts';
 import { tablePages } from './format.ts';
 import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts';
 
-/** Tables that are compared between two turns of the event loop: a tenth of a millisecond. */
+/**
+ * The number of page tables compared per event loop turn, which takes about a tenth of a
+ * millisecond.
+ */
 const tablesPerTurn = 64;
 
 /**
- * The pages that have another place in `after` than in `before`, and the blocks of `before` that `after` does not need. Undefined: all
- * pages of `after`. Nobody may have written over the blocks of `before`.
+ * Compares two checkpoints in the same file. Returns the pages that are stored in a different block
+ * in `after` than in `before`, and the blocks of `before` that `after` no longer uses. If `before`
+ * is undefined, all pages are returned. The blocks of `before` must not have been overwritten.
  */
 export async function changedPlaces(
   before: Generation | undefined,
@@ -23,7 +27,9 @@ export async function changedPlaces(
   for (const [name, { tables }] of after.databases) {
     const old = before?.databases.get(name)?.tables ?? [];
     const changed = Array.from(tables.keys()).filter((at) => tables[at] !== old[at]);
-    // Most tables have one changed page. Capacity for all their pages would make V8 collect garbage at each checkpoint.
+    // Count the changed pages first, to size the array exactly. Most page tables have only one
+    // changed page, and allocating room for all their pages would trigger a garbage collection at
+    // every checkpoint.
     let count = 0;
     for (const at of changed) {
       count += countChanged(tables[at] as Table, old[at]);
@@ -49,7 +55,7 @@ export async function changedPlaces(
   return { databases, replaced: Uint32Array.from(replaced) };
 }
 
-/** How many pages of a table have a new place. */
+/** Counts the pages in a page table that have moved to another block. */
 function countChanged({ entries }: Table, old: Table | undefined): number {
   const oldEntries = old?.entries;
   let count = 0;
@@ -65,7 +71,11 @@ interface Found {
   readonly replaced: number[];
 }
 
-/** Returns the new length of what was found. */
+/**
+ * Compares one page table with its `old` version. For each page that is now in a different block,
+ * appends its number, block and checksum to `pages`, and its old block to `replaced`. Returns the
+ * number of elements of `pages` that are now filled.
+ */
 function comparePages(
   { entries }: Table,
   old: Table | undefined,

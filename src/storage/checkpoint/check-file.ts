@@ -7,10 +7,11 @@ import { GenerationReader } from './generation-reader.ts';
 import { loadGeneration } from './load-generation.ts';
 
 /**
- * Reads and checks a checkpoint file, and changes nothing. Returns the last entry of the checkpoint. Undefined: the file holds
- * none yet.
+ * Verifies a checkpoint file without modifying it. Returns the metadata of the checkpoint, which
+ * identifies the last log entry that it includes, or undefined if the file does not hold a
+ * checkpoint yet.
  *
- * @throws StorageError when the file is damaged
+ * @throws StorageError if the file is corrupt
  */
 export async function checkCheckpoint(disk: Disk, path: string): Promise<SnapshotMeta | undefined> {
   const file = await disk.openForReading(path);

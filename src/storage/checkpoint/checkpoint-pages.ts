@@ -2,7 +2,10 @@ import type { OwnPages } from '../../raft/ports.ts';
 import { checkpointBlockBytes } from './format.ts';
 import type { GenerationReader } from './generation-reader.ts';
 
-/** The pages of a checkpoint, for a snapshot that arrives. */
+/**
+ * Makes a checkpoint's pages available while a snapshot is being received, so that pages that this
+ * server already has need not be downloaded from the leader.
+ */
 export function checkpointPages(reader: GenerationReader): OwnPages {
   const databases = new Map([...reader.databases].map((database) => [database.name, database]));
   return {
@@ -14,7 +17,7 @@ export function checkpointPages(reader: GenerationReader): OwnPages {
       if (database === undefined || first === undefined || last === undefined) return [];
       const readFrom = async (from: number, count: number): Promise<Buffer | undefined> => {
         const pages = Buffer.allocUnsafe(count * checkpointBlockBytes);
-        // A damaged page comes from the leader.
+        // Treat a corrupt page as missing, so that the leader sends it.
         return reader.readPages(database, from, pages).then(
           () => pages,
           () => undefined,

@@ -5,10 +5,10 @@ import { checkpointBlockBytes } from './format.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
 
 /**
- * The databases in the content of a snapshot (protocol/snapshot-content.ts), as changes. The pages of each must be read before the next
- * database is asked for.
+ * Parses a snapshot's contents (see protocol/snapshot-content.ts) into one change per database.
+ * Each database's pages must be consumed before the next database is requested.
  *
- * @throws WireError when the bytes are not the content of a snapshot, or C dqlite up to 1.16 has written them
+ * @throws WireError if the bytes are not a snapshot, or were written by C dqlite 1.16 or earlier
  */
 export async function* databasesInContent(
   chunks: AsyncIterable<Uint8Array>,

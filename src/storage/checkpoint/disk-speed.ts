@@ -1,18 +1,27 @@
 import type { Clock } from '../../base/clock.ts';
 import type { ReadableFile } from '../disk/disk.ts';
 
-/** Reads of a page that take longer say that the disk is busy, or that the operating system does not have the page in its memory. */
+/**
+ * A page read that takes longer than this indicates a busy disk or a miss in the kernel's page
+ * cache. `now` is the limit for synchronous reads, and `later` is the limit for asynchronous ones.
+ */
 const slowMs = { now: 0.5, later: 5 } as const;
-/** The disk counts as slow for this time after a slow read: statements do not wait for it on the main thread. */
+/**
+ * How long the disk is considered slow after a slow read. During that time, SQL statements on the
+ * main thread avoid synchronous reads from it.
+ */
 const rememberedMs = 1000;
 
-/** A file that knows whether its disk is quick. */
+/** A file that tracks whether its disk is currently fast. */
 export interface TimedFile extends ReadableFile {
-  /** The last reads have taken well under a millisecond: a thread with other work may wait for one. */
+  /**
+   * Returns whether recent reads took well under a millisecond, so that a thread with other work
+   * can afford to block on one.
+   */
   isQuick(): boolean;
 }
 
-/** Measures how long a file takes to read a page. */
+/** Wraps a file to measure the latency of its page reads. */
 export function timed<File extends ReadableFile>(
   file: File,
   { now }: Pick<Clock, 'now'>,
@@ -30,7 +39,8 @@ export function timed<File extends ReadableFile>(
       took(now() - beganAt, slowMs.now);
       return read;
     },
-    // Other work of the process can delay such a read, too.
+    // Asynchronous reads have a higher threshold, because other work in the process can delay them
+    // too.
     read: async (target, offset) => {
       const beganAt = now();
       const read = await file.read(target, offset);

@@ -6,19 +6,20 @@ import { rejoin } from '../recovery/findings.ts';
 import { checkpointBlockBytes, tablePages } from './format.ts';
 import { type Generation, placeOf, type StoredDatabase } from './generation.ts';
 
-/** The dependencies of a `GenerationReader`. */
 export interface GenerationReaderDependencies {
   readonly path: string;
   readonly file: ReadableFile;
   readonly generation: Generation;
   readonly checksum: (bytes: Uint8Array) => number;
-  /** Lets later checkpoints overwrite this one. */
+  /** Allows later checkpoints to reuse this one's blocks. */
   readonly release: () => void;
 }
 
-/** Read at once: 1 MiB. */
+/** The maximum number of blocks per read (1 MiB). */
 const longestRun = 256;
-/** So many blocks of others are read with a run, because another read takes longer. */
+/**
+ * A read spans gaps of up to this many unrelated blocks, because that is faster than a second read.
+ */
 const longestGap = 8;
 
 /** Reads the pages of one checkpoint. */
@@ -35,10 +36,11 @@ export class GenerationReader {
   }
 
   /**
-   * All pages of a database that were ever written, up to 256 at a time. They come in the order in which they lie in the file:
-   * so the time does not depend on how often they were changed. The contents are valid until the next turn.
+   * Yields every page of a database that has ever been written, up to 256 at a time. Pages are
+   * returned in file order, so the time taken does not depend on how fragmented they are. Their
+   * contents are only valid until the next iteration.
    *
-   * @throws StorageError when a page is damaged
+   * @throws StorageError if a page is corrupt
    */
   async *pagesInFileOrder(database: StoredDatabase): AsyncGenerator<readonly Page[]> {
     const pageAt = pagesByBlock(database);
@@ -56,9 +58,10 @@ export class GenerationReader {
   }
 
   /**
-   * Fills `target` with the pages from `first` on. A page that was never written is zero.
+   * Fills `target` with consecutive pages, starting at `first`. Pages that were never written read
+   * as zeros.
    *
-   * @throws StorageError when a page is damaged
+   * @throws StorageError if a page is corrupt
    */
   async readPages(database: StoredDatabase, first: number, target: Buffer): Promise<void> {
     assert(!this.#released, 'a checkpoint is read before it is released');
@@ -82,7 +85,10 @@ export class GenerationReader {
     this.#released = true;
   }
 
-  /** The pages in the blocks from `first` on. `numbers` has the number of each, or 0 for a block of others. */
+  /**
+   * Reads and verifies the pages in a run of blocks starting at `first`. `numbers` gives each
+   * block's page number, or 0 for an unrelated block.
+   */
   async #readRun(
     database: StoredDatabase,
     numbers: Uint32Array,
@@ -108,7 +114,10 @@ export class GenerationReader {
   }
 }
 
-/** For each block of the file the number of the page that it holds. 0: none of this database. */
+/**
+ * Maps each block of the file to the page number that it holds, or to 0 if it holds no page of this
+ * database.
+ */
 function pagesByBlock({ tables }: StoredDatabase): Uint32Array {
   let last = 0;
   for (const { entries } of tables) {
@@ -131,7 +140,7 @@ function endOfRun(pageAt: Uint32Array, first: number): number {
   return end;
 }
 
-/** How many pages from `first` on lie behind each other in the file, or were never written. */
+/** Returns how many pages starting at `first` are contiguous in the file, or are all unwritten. */
 function runLength(database: StoredDatabase, first: number, most: number): number {
   const { block } = placeOf(database, first);
   const step = block === 0 ? 0 : 1;

@@ -18,13 +18,19 @@ import {
   type Table,
 } from './generation.ts';
 
-/** What has become of a database since the last checkpoint. */
+/** The changes to a database since the last checkpoint. */
 export interface DatabaseChange {
   readonly name: string;
   readonly pageCount: number;
-  /** The database in the last checkpoint was another one, or there was none: `changed` has all pages. */
+  /**
+   * Whether the database was created or recreated since the last checkpoint, in which case
+   * `changed` contains all of its pages.
+   */
   readonly isNew: boolean;
-  /** Pages that are different, each once. The content is undefined when the page was never written. */
+  /**
+   * The changed pages, each listed once. The content is undefined for a page that was never
+   * written.
+   */
   readonly changed: AsyncIterable<ChangedPage> | Iterable<ChangedPage>;
 }
 
@@ -33,22 +39,25 @@ export interface ChangedPage {
   readonly content: Uint8Array | undefined;
 }
 
-/** Blocks that follow each other are written together, up to this size. */
+/** Contiguous blocks are coalesced into writes of up to this size. */
 const longestRunBytes = 1024 * 1024;
 
-/** Nobody waits for a smaller write before the next one begins. */
+/** Writes up to this size are issued without waiting for them to complete. */
 const shortRunBytes = 64 * 1024;
 
-/** How many small writes may be under way. */
+/** The maximum number of small writes in flight. */
 const shortRunsAtOnce = 32;
 
-/** Writes the blocks of one new generation, only to places that are free. */
+/**
+ * Writes one new checkpoint (a generation) into a checkpoint file. It only writes to free blocks,
+ * so the previous checkpoint stays intact.
+ */
 export class GenerationWriter {
-  /** Blocks of the new generation. Give them back when the generation fails. */
+  /** The blocks allocated for the new checkpoint. The caller must free them if writing it fails. */
   readonly taken: number[] = [];
-  /** Blocks that only the generation before needs. */
+  /** The blocks that the previous checkpoint uses and the new one does not. */
   readonly replaced: number[] = [];
-  /** The changes could not be read. The disk is not to blame. */
+  /** Set if the failure came from reading the changes, not from the disk. */
   sourceFailed = false;
   readonly #file: WritableFile;
   readonly #blocks: Blocks;
@@ -56,7 +65,7 @@ export class GenerationWriter {
   readonly #run = Buffer.alloc(longestRunBytes);
   #runBlock = 0;
   #runBytes = 0;
-  /** The writes that are under way. None of them rejects: see `#failure`. */
+  /** The writes in flight. These promises never reject; errors are stored in `#failure`. */
   #underWay: Promise<void>[] = [];
   #failure: { readonly error: unknown } | undefined;
 
@@ -67,8 +76,9 @@ export class GenerationWriter {
   }
 
   /**
-   * Databases that are not among `changes` are gone. The result is durable after a sync of the file. When this has settled, no write is
-   * under way.
+   * Writes a new checkpoint by applying `changes` to the checkpoint `before`. Databases missing
+   * from `changes` are left out of it. The result is only durable once the file has been synced. No
+   * writes are in flight once the promise settles.
    */
   async write(
     before: Generation,
@@ -154,7 +164,7 @@ export class GenerationWriter {
     this.sourceFailed = false;
   }
 
-  /** The pages behind the new end are gone. */
+  /** Drops the pages beyond the database's new end. */
   #shorten(pageCount: number, old: readonly Table[], draft: (table: number) => TableEntries): void {
     const count = tablesFor(pageCount);
     for (const { block, entries } of old.slice(count))
@@ -167,7 +177,8 @@ export class GenerationWriter {
   }
 
   async #table(entries: TableEntries): Promise<Table> {
-    // Like SQLite in WebAssembly, this needs a machine with little-endian numbers.
+    // The entries are written in native byte order. That assumes a little-endian machine, as
+    // running SQLite in WebAssembly already does.
     const bytes = new Uint8Array(entries.buffer, entries.byteOffset, entries.byteLength);
     return { entries, checksum: this.#checksum(bytes), block: await this.#put(bytes) };
   }
@@ -180,7 +191,7 @@ export class GenerationWriter {
     if (block !== undefined && block !== 0) this.replaced.push(block);
   }
 
-  /** Writes a block to the first free place. */
+  /** Allocates a free block, writes `content` to it, and returns its number. */
   async #put(content: Uint8Array): Promise<number> {
     const block = this.#blocks.take();
     this.taken.push(block);
@@ -202,7 +213,7 @@ export class GenerationWriter {
     return row;
   }
 
-  /** Blocks that follow each other are written together. */
+  /** Buffers a block, so that contiguous blocks are written together. */
   async #append(block: number, content: Uint8Array): Promise<void> {
     const follows = this.#runBlock + this.#runBytes / checkpointBlockBytes === block;
     if (!follows || this.#runBytes === longestRunBytes) {
@@ -229,11 +240,15 @@ export class GenerationWriter {
     if (this.#underWay.length >= shortRunsAtOnce) await this.#settled();
   }
 
-  /** @throws the first error of a small write */
+  /**
+   * Waits for the small writes in flight.
+   * @throws the first error from any of them
+   */
   async #settled(): Promise<void> {
     await Promise.all(this.#underWay.splice(0));
     if (this.#failure === undefined) return;
-    // The disk is to blame, also when the changes cannot be read any more.
+    // A disk write failed. That takes precedence over any failure to read the changed pages, so
+    // clear the flag to make the caller treat this as a disk error.
     this.sourceFailed = false;
     throw this.#failure.error;
   }

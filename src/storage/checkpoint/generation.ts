@@ -1,30 +1,36 @@
 import type { SnapshotMeta } from '../../raft/types.ts';
 import { type Place, type TableEntries, tablePages } from './format.ts';
 
-/** 512 pages of a database. Never changes. */
+/** An immutable page table, which holds the locations of 512 pages of a database. */
 export interface Table extends Place {
   readonly entries: TableEntries;
 }
 
-/** A database in a checkpoint. Never changes. */
+/** A database in a checkpoint. Immutable. */
 export interface StoredDatabase {
   readonly name: string;
   readonly pageCount: number;
   readonly tables: readonly Table[];
-  /** The entries of all tables, one behind the other, in memory that other threads can read. Undefined: they lie in different places. */
+  /**
+   * The entries of all page tables as one contiguous array in shared memory, or undefined if they
+   * are stored separately.
+   */
   readonly places?: Uint32Array | undefined;
 }
 
-/** One checkpoint: all databases after the entry `meta.index` of the log. Never changes. */
+/** One checkpoint: the state of all databases as of log entry `meta.index`. Immutable. */
 export interface Generation {
   readonly number: number;
-  /** Undefined in a new file. */
+  /**
+   * Identifies the last log entry that the checkpoint includes. Undefined in a new file that holds
+   * no checkpoint yet.
+   */
   readonly meta: SnapshotMeta | undefined;
   readonly databases: ReadonlyMap<string, StoredDatabase>;
   readonly directoryBlocks: readonly number[];
 }
 
-/** All blocks of a database. */
+/** Yields all blocks of a database, including those of its page tables. */
 export function* blocksOf({ tables }: StoredDatabase): Generator<number> {
   for (const table of tables) {
     yield table.block;
@@ -32,7 +38,7 @@ export function* blocksOf({ tables }: StoredDatabase): Generator<number> {
   }
 }
 
-/** The blocks of the pages in a table, without the checksums. */
+/** Yields the block numbers of a table's pages, without the checksums. */
 export function* pagesOf(entries: TableEntries): Generator<number> {
   for (let at = 0; at < entries.length; at += 2) {
     const block = entries[at] ?? 0;
@@ -40,7 +46,7 @@ export function* pagesOf(entries: TableEntries): Generator<number> {
   }
 }
 
-/** Where a page is. Block 0: it was never written. */
+/** Returns a page's location. The block is 0 if the page was never written. */
 export function placeOf({ tables }: StoredDatabase, page: number): Place {
   const entries = tables[Math.floor((page - 1) / tablePages)]?.entries;
   const at = 2 * ((page - 1) % tablePages);

@@ -3,12 +3,13 @@ import type { StoredDatabase, Table } from './generation.ts';
 import type { GenerationReader } from './generation-reader.ts';
 import type { ChangedPage, DatabaseChange } from './generation-writer.ts';
 
-/** Read at once: 256 KiB. */
+/** The maximum number of pages per read (256 KiB). */
 const longestRun = 64;
 
 /**
- * The pages of a checkpoint that lie in `end` or a later block, as changes. A new generation with them has these pages in free blocks
- * before: then the file can become shorter.
+ * Yields the pages stored at or beyond block `end` of the checkpoint file, as if they had changed.
+ * Writing these "changes" as a new checkpoint moves the pages into earlier free blocks, so that the
+ * file can be truncated.
  */
 export function* pagesInLastBlocks(
   reader: GenerationReader,
@@ -44,7 +45,12 @@ async function* pagesFrom(
   }
 }
 
-/** The pages of a table that have to move. A table moves with any of its pages. */
+/**
+ * Returns the positions, within a page table, of the pages that are stored at or beyond block `end`
+ * and so must be moved. The table itself may also be stored there, but it is only rewritten when
+ * one of its pages moves. If no page has to move in that case, one is returned anyway to force the
+ * rewrite.
+ */
 function indexesFrom({ block, entries }: Table, end: number): readonly number[] {
   const moving: number[] = [];
   for (let at = 0; at < entries.length; at += 2) {

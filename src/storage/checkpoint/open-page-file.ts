@@ -4,15 +4,19 @@ import { crc } from '../disk/crc.ts';
 import type { Disk, ReadableFile } from '../disk/disk.ts';
 import { removeCheckpoint, removedCheckpoint } from './remove-checkpoint.ts';
 
-/** A checkpoint from which a running server reads pages: see vfs/backing/checkpoint-source.ts. */
+/**
+ * A checkpoint from which a running server reads pages on demand. See
+ * vfs/backing/checkpoint-source.ts.
+ */
 export interface OpenPageFile extends ReadableFile {
   checksum(page: Uint8Array): number;
   failed(offset: number, cause: unknown): void;
 }
 
 /**
- * Opens a checkpoint for reading single pages. When a page is damaged, the checkpoint is removed, and `fatal` has to end the
- * server: the next start takes the databases from a snapshot and the log, which hold everything.
+ * Opens a checkpoint for reading individual pages. If a page is corrupt, the checkpoint is removed
+ * and `fatal` is called, which must shut the server down. The next startup then rebuilds the
+ * databases from a snapshot and the log, which hold the same data.
  */
 export async function openPageFile(
   disk: Disk,

@@ -3,13 +3,16 @@ import { checkpointName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 
-/** Removes the checkpoint, durably. The next start reads and checks a snapshot and the log instead. */
+/**
+ * Durably removes the checkpoint. The next startup reads and verifies a snapshot and the log
+ * instead.
+ */
 export async function removeCheckpoint(disk: Disk, directory: string): Promise<void> {
   await disk.remove(join(directory, checkpointName));
   await disk.syncDirectory(directory);
 }
 
-/** The error that ends a server whose checkpoint has turned out to be damaged. */
+/** Creates the fatal error for a server whose checkpoint turned out to be corrupt. */
 export function removedCheckpoint(
   path: string,
   offset: number | undefined,

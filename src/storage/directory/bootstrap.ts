@@ -9,20 +9,22 @@ import { encodeSegment } from '../log/segment.ts';
 import { closedSegmentName, parseFileName } from './file-names.ts';
 import { loadMetadata, storeMetadata } from './metadata.ts';
 
-/** Whether a directory holds no log, no snapshot and no vote. */
+/** Returns whether a directory has no log, snapshot or vote. */
 export async function isFresh(disk: Disk, directory: string): Promise<boolean> {
   const names = await disk.list(directory);
   if (names.some((name) => holdsLog(name))) return false;
   const { vote } = await loadMetadata(disk, directory, names);
-  // Term 1 without a log: `bootstrap` was interrupted after it stored the term.
+  // A directory with term 1 but no log still counts as fresh. It means that `bootstrap` was
+  // interrupted after it stored the term.
   return vote.term <= 1 && vote.votedFor === undefined;
 }
 
 /**
- * Prepares a fresh directory for the first server of a new cluster: term 1, and a log with one entry that names the
- * members. The other servers of the cluster start with empty directories, and the first server adds them.
+ * Initializes a fresh directory for the first server of a new cluster, with term 1 and a single log
+ * entry that lists the members. The other servers start with empty directories and are added by the
+ * first one.
  *
- * @throws UsageError when the directory is not fresh
+ * @throws UsageError if the directory is not fresh
  */
 export async function bootstrap(
   disk: Disk,
@@ -58,8 +60,8 @@ async function removeUnfinished(
 }
 
 /**
- * An id for a new server, computed as go-dqlite does: SHA-1 of the address and the nanoseconds since 1970 (u64); the
- * last 8 bytes of the hash are the id (little-endian).
+ * Generates an id for a new server the way go-dqlite does: it is the last 8 bytes (little-endian)
+ * of the SHA-1 of the address and the Unix time in nanoseconds (u64).
  */
 export function generatedServerId(address: string, nanoseconds: bigint): ServerId {
   const time = Buffer.alloc(8);
@@ -68,7 +70,7 @@ export function generatedServerId(address: string, nanoseconds: bigint): ServerI
   return digest.readBigUInt64LE(digest.length - 8) as ServerId;
 }
 
-/** A name for a new cluster. No other cluster has it. */
+/** Generates a unique name for a new cluster. */
 export function newClusterName(): string {
   return randomBytes(8).toString('hex');
 }

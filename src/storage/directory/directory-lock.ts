@@ -6,25 +6,30 @@ import { system } from '../../native/system.ts';
 import { touch } from '../disk/node-disk.ts';
 import { isLockedBySocket, lockBySocket } from './socket-lock.ts';
 
-/** C dqlite locks the same file. */
+/**
+ * The lock file in the data directory. C dqlite locks the same file, so the two cannot use one
+ * directory at the same time.
+ */
 const lockFileName = 'dqlite-lock';
 
-/** The right of this process to use a data directory. */
+/** This process's exclusive lock on a data directory. */
 export interface DirectoryLock {
   release(): Promise<void>;
 }
 
 /**
- * Locks a directory for this process. The lock ends with `release`, or when the thread or the process ends for any reason. It is a
- * flock(2) on a file that only its owner can open, so that other users of the machine cannot take it. Where nothing can call
- * flock(2), a socket in the directory is the lock.
+ * Locks a directory for this process. The lock is held until `release`, or until the thread or
+ * process exits for any reason. It is a flock(2) on a file that only its owner can open, so other
+ * users on the machine cannot take it. If flock(2) is unavailable, a socket in the directory serves
+ * as the lock.
  *
- * @throws UsageError when another process uses the directory.
+ * @throws UsageError if another process is using the directory
  */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const path = join(directory, lockFileName);
   await touch(path);
-  // Node.js closes a FileHandle at the end of its thread, but not a file that was opened as a number.
+  // Use a FileHandle rather than a raw descriptor. Node.js closes a FileHandle when the thread that
+  // opened it exits, which releases the lock. A raw descriptor would stay open.
   const file = await open(path, 'a');
   let outcome: ReturnType<typeof lockFile> | undefined;
   try {
@@ -43,8 +48,8 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 }
 
 /**
- * A text that names the process that uses a directory; undefined when the directory is free. Only looks: to take the lock, even for a
- * moment, could stop a server from starting.
+ * Describes the process that is using a directory, or returns undefined if the directory is free.
+ * This never takes the lock, since holding it even briefly could keep a server from starting.
  */
 export async function directoryUser(directory: string): Promise<string | undefined> {
   const holder = await system.lockHolder(join(directory, lockFileName));

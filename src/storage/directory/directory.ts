@@ -22,7 +22,7 @@ import {
 } from './app-files.ts';
 import { type DirectoryLock, lockDirectory } from './directory-lock.ts';
 
-/** The data directory of one server, locked for this process. */
+/** A server's data directory, locked by this process. */
 export class DataDirectory {
   readonly path: string;
   readonly #lock: DirectoryLock;
@@ -33,9 +33,9 @@ export class DataDirectory {
   }
 
   /**
-   * Creates the directory if it does not exist, and locks it.
+   * Creates the directory if necessary, and locks it.
    *
-   * @throws UsageError when another process uses the directory, or it cannot be created
+   * @throws UsageError if another process is using the directory, or it cannot be created
    */
   static async open(path: string): Promise<DataDirectory> {
     const absolute = resolve(path);
@@ -48,9 +48,9 @@ export class DataDirectory {
   }
 
   /**
-   * The id and address of this server; undefined before its first start.
+   * Returns this server's id and address, or undefined before its first startup.
    *
-   * @throws UsageError when the file cannot be parsed
+   * @throws UsageError if the file cannot be parsed
    */
   identity(): Promise<Identity | undefined> {
     return readIdentity(this.path);
@@ -60,12 +60,12 @@ export class DataDirectory {
     return writeIdentity(this.path, identity);
   }
 
-  /** Afterwards the directory belongs to no server and no cluster. */
+  /** Dissociates the directory from its server and cluster. */
   forgetIdentity(): Promise<void> {
     return removeIdentity(this.path);
   }
 
-  /** The members that this server knew last. It connects to them when it starts again. */
+  /** Returns the last known members, which this server contacts after a restart. */
   cluster(): Promise<readonly Server[] | undefined> {
     return readCluster(this.path);
   }
@@ -74,7 +74,10 @@ export class DataDirectory {
     return writeCluster(this.path, servers);
   }
 
-  /** The name of the cluster and its founders. Undefined: the cluster has no name, or this server has no cluster. */
+  /**
+   * Returns the cluster's name and initial members, or undefined if this server has no cluster or
+   * the cluster has no name.
+   */
   founding(): Promise<Founding | undefined> {
     return readFoundingFile(this.path);
   }
@@ -83,7 +86,7 @@ export class DataDirectory {
     return writeFoundingFile(this.path, founding);
   }
 
-  /** Whether this server waits to be added to a cluster. */
+  /** Returns whether this server is waiting to be added to a cluster. */
   joining(): Promise<boolean> {
     return isJoining(this.path);
   }
@@ -92,7 +95,7 @@ export class DataDirectory {
     return markJoining(this.path, joining);
   }
 
-  /** Whether this server has served with TLS. */
+  /** Returns whether this server has ever served with TLS. */
   hasServedTls(): Promise<boolean> {
     return hasServedTls(this.path);
   }
@@ -101,17 +104,23 @@ export class DataDirectory {
     return markTls(this.path);
   }
 
-  /** See `readWrong`. */
+  /**
+   * Reads the marker that says that this server's databases have diverged from the other members'.
+   * Returns the server id recorded in it, or undefined if there is no marker.
+   */
   wrong(): Promise<string | undefined> {
     return readWrong(this.path);
   }
 
-  /** See `markWrong`. */
+  /**
+   * Writes a marker recording that the databases of this server, whose id is `id`, have diverged
+   * from the other members'. Pass undefined to remove the marker.
+   */
   markWrong(id: ServerId | undefined): Promise<void> {
     return markWrong(this.path, id);
   }
 
-  /** Releases the lock: another process may use the directory. */
+  /** Releases the lock, so that another process can use the directory. */
   async close(): Promise<void> {
     await this.#lock.release();
   }

@@ -1,19 +1,21 @@
 import type { Index, Term } from '../../base/ids.ts';
 
 /**
- * The names of the files in a data directory:
+ * The files in a data directory:
  *
- *   metadata1, metadata2              term and vote
- *   0000000000000001-0000000000000042 a closed segment: the indexes of its first and last entry
- *   open-1                            an open segment; the numbers start at 1 with every process
- *   snapshot-<term>-<index>-<time>    the content of a snapshot
- *   snapshot-....meta                 the description of the snapshot with that name
- *   checkpoint                        the databases of the newest snapshot once more (checkpoint/format.ts)
- *   arriving, arrived                 what has arrived of a snapshot from the leader, and what an interrupted transfer has left
- *   tmp-*                             an unfinished file: the next start removes it
- *   corrupt-<time>-<name>             a damaged file that recovery moved aside; no server reads it
+ *   metadata1, metadata2               the term and vote
+ *   0000000000000001-0000000000000042  a closed segment, named after its first and last index
+ *   open-1                             an open segment; each process numbers them from 1
+ *   snapshot-<term>-<index>-<time>     a snapshot's data
+ *   snapshot-....meta                  the metadata of the snapshot with the same name
+ *   checkpoint                         a redundant copy of the databases (checkpoint/format.ts)
+ *   arriving                           a partially received snapshot from the leader
+ *   arrived                            the remains of an interrupted snapshot transfer
+ *   tmp-*                              an unfinished file, removed at the next startup
+ *   corrupt-<time>-<name>              a corrupt file that recovery moved aside; never read
  *
- * Other modules own the other files (dqlite-lock, info.yaml, cluster.yaml, join, ...): recovery leaves them alone.
+ * All other files (dqlite-lock, info.yaml, cluster.yaml, join, ...) belong to other modules, and
+ * recovery leaves them alone.
  */
 export type FileName =
   | { readonly kind: 'closed'; readonly first: Index; readonly last: Index }
@@ -26,7 +28,10 @@ export type FileName =
   | { readonly kind: 'metadata' }
   | { readonly kind: 'foreign' };
 
-/** The parts of a snapshot's name. `timestamp` only tells apart snapshots with the same term and index. */
+/**
+ * The components of a snapshot's name. `timestamp` only serves to distinguish snapshots with the
+ * same term and index.
+ */
 export interface SnapshotId {
   readonly term: Term;
   readonly index: Index;
@@ -37,18 +42,27 @@ const closedPattern = /^(\d{16})-(\d{16})$/;
 const openPattern = /^open-(\d+)$/;
 const snapshotPattern = /^snapshot-(\d+)-(\d+)-(\d+)(\.meta)?$/;
 
-/** The file that makes starts quick. */
+/** The checkpoint file, which speeds up startup. */
 export const checkpointName = 'checkpoint';
 
-/** The folder of the change feeds: see src/feed/folder-index.ts. Recovery leaves it alone. */
+/**
+ * The subdirectory that holds the change feeds (see src/feed/folder-index.ts). Recovery leaves it
+ * alone.
+ */
 export const changesFolderName = 'changes';
 
-/** What has arrived of a snapshot from the leader. Recovery leaves it alone. */
+/**
+ * The file that holds a snapshot from the leader while it is being received. Recovery leaves it
+ * alone.
+ */
 export const arrivingName = 'arriving';
-/** What an interrupted transfer has left. Recovery leaves it alone. */
+/**
+ * The file that holds the data received before a snapshot transfer was interrupted, which the next
+ * attempt can reuse. Recovery leaves it alone.
+ */
 export const leftoverName = 'arrived';
 
-/** Recognizes a file by its name. */
+/** Classifies a file by its name. */
 export function parseFileName(name: string): FileName {
   if (name === 'metadata1' || name === 'metadata2') return { kind: 'metadata' };
   if (name === checkpointName) return { kind: 'checkpoint' };
@@ -65,7 +79,7 @@ export function openSegmentName(counter: number): string {
   return `open-${counter}`;
 }
 
-/** The name of the file with a snapshot's content. The name of the description is the same with `.meta` at the end. */
+/** Returns the name of a snapshot's data file. Its metadata file has the same name plus `.meta`. */
 export function snapshotName(id: SnapshotId): string {
   return `snapshot-${id.term}-${id.index}-${id.timestamp}`;
 }

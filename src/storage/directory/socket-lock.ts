@@ -1,7 +1,8 @@
 /**
- * Locks a directory where nothing can call flock(2). Each contender listens on a unix socket of its own in the directory, and then
- * looks for other sockets that answer. Of two contenders the later one always finds the earlier one. The socket of a dead process
- * does not answer, so no crash leaves a lock behind.
+ * Locks a directory when flock(2) is unavailable. Each contender listens on its own Unix socket in
+ * the directory, and then checks whether any other socket there accepts connections. Of two
+ * contenders, the later one always sees the earlier one. A dead process's socket refuses
+ * connections, so a crash never leaves a stale lock.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -12,12 +13,18 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 
 const lockName = /^lock-[\w-]{7}$/;
-/** A running server that holds a flock has this socket. */
+/**
+ * The control socket of a running server. It is probed too, to detect a server that locked the
+ * directory with flock(2).
+ */
 const controlName = 'control.sock';
-/** The longest path of a socket that macOS allows. Node.js cuts a longer one off. */
+/** The longest socket path that macOS allows. Node.js truncates longer ones. */
 const maxPathBytes = 103;
 
-/** Takes the lock, and returns the function that gives it back. Undefined: somebody else has the lock, or takes it just now. */
+/**
+ * Acquires the lock and returns a function that releases it. Returns undefined if another process
+ * holds the lock or is acquiring it right now.
+ */
 export function lockBySocket(directory: string): Promise<(() => Promise<void>) | undefined> {
   return withShortPath(directory, async (short) => {
     const own = `lock-${randomBytes(5).toString('base64url')}`;
@@ -28,7 +35,9 @@ export function lockBySocket(directory: string): Promise<(() => Promise<void>) |
       await rm(join(directory, own), { force: true });
     };
     const others = (await locksIn(directory)).filter((name) => name !== own);
-    // Another contender may have taken this socket for a dead one, in the moment before it listened.
+    // Give up if another process is listening. Also give up if our own socket file is gone: another
+    // process competing for the lock may have probed it just before we started listening, mistaken
+    // it for a dead one, and removed it.
     if ((await anyAnswers(short, [...others, controlName])) || !existsSync(join(directory, own))) {
       await release();
       return undefined;
@@ -38,7 +47,7 @@ export function lockBySocket(directory: string): Promise<(() => Promise<void>) |
   });
 }
 
-/** Whether a process holds the lock of `lockBySocket`. Changes nothing. */
+/** Returns whether any process holds the `lockBySocket` lock, without modifying anything. */
 export async function isLockedBySocket(directory: string): Promise<boolean> {
   const names = await locksIn(directory).catch(() => []);
   return names.length > 0 && withShortPath(directory, (short) => anyAnswers(short, names));
@@ -53,7 +62,10 @@ async function anyAnswers(directory: string, names: readonly string[]): Promise<
   return answers.includes(true);
 }
 
-/** A socket that this user may not use, or whose queue is full, counts as alive. */
+/**
+ * Returns whether a process may be listening on this Unix socket. Errors such as a denied
+ * permission or a full backlog do not rule that out, so they yield true.
+ */
 async function mayBeAlive(path: string): Promise<boolean> {
   const socket = connect(path);
   try {
@@ -67,7 +79,10 @@ async function mayBeAlive(path: string): Promise<boolean> {
   }
 }
 
-/** Calls `use` with a path of the directory that is short enough for sockets: if need be, a symbolic link. */
+/**
+ * Calls `use` with a path to the directory that is short enough for sockets, through a temporary
+ * symlink if necessary.
+ */
 async function withShortPath<T>(directory: string, use: (short: string) => Promise<T>): Promise<T> {
   if (Buffer.byteLength(join(directory, controlName)) <= maxPathBytes) return use(directory);
   const folder = await mkdtemp(join(tmpdir(), 'dq-'));

@@ -1,6 +1,7 @@
 /**
- * The checksum of segments and snapshot metadata: CRC-32 with polynomial 0x04C11DB7, most significant bit
- * first, initial value 0, no final inversion. It is not zlib's. Check value of "123456789": 0x89a1897f.
+ * The checksum used for segments and snapshot metadata: CRC-32 with polynomial 0x04C11DB7, most
+ * significant bit first, initial value 0, and no final inversion. This is not zlib's CRC-32. The
+ * check value for "123456789" is 0x89a1897f.
  */
 const polynomial = 0x04c11db7;
 
@@ -9,8 +10,9 @@ const tables = makeTables();
 const [t0, t1, t2, t3, t4, t5, t6, t7, t8, t9, t10, t11, t12, t13, t14, t15] = tables;
 
 /**
- * The checksum of `bytes`. `previous` is the checksum of the bytes before them: crc(b, crc(a)) is the checksum of a
- * followed by b. Takes sixteen bytes at a step ("slicing by 16"): about 2 GB/s, four times as fast as byte by byte.
+ * Computes the checksum of `bytes`. `previous` is the checksum of the preceding bytes, so crc(b,
+ * crc(a)) is the checksum of a followed by b. Processing sixteen bytes per step ("slicing by 16")
+ * reaches about 2 GB/s, four times as fast as going byte by byte.
  */
 export function crc(bytes: Uint8Array, previous = 0): number {
   let value = previous | 0;
@@ -38,7 +40,7 @@ export function crc(bytes: Uint8Array, previous = 0): number {
   return value >>> 0;
 }
 
-/** The table's entry for the byte at `at`, after the exclusive or with `mask`. */
+/** Returns the table entry for the byte at `at`, XORed with `mask` before the lookup. */
 function lookUp(table: Int32Array, bytes: Uint8Array, at: number, mask: number): number {
   return table[(bytes[at] as number) ^ mask] as number;
 }

@@ -2,8 +2,8 @@ import { mkdir, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 /**
- * Creates a folder that does not exist, and those above it. Node.js can do the same, but it tries for ever where no folders can be created, as below
- * `/proc`.
+ * Creates a directory and any missing parents. Node's recursive mkdir does the same, but loops
+ * forever where directories cannot be created, such as under `/proc`.
  */
 export async function createFolder(path: string, mode = 0o777): Promise<void> {
   if (await isFolder(path)) return;
@@ -12,7 +12,7 @@ export async function createFolder(path: string, mode = 0o777): Promise<void> {
   try {
     await mkdir(path, { mode });
   } catch (error) {
-    // Somebody else may have created it meanwhile.
+    // Ignore the error if another process has created the directory in the meantime.
     if (!(await isFolder(path))) throw error;
   }
 }

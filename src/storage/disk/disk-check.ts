@@ -5,15 +5,18 @@ import { blockBytes, type Disk, writeWhole } from './disk.ts';
 import { closeDescriptor, NodeDisk, openDescriptor } from './node-disk.ts';
 import { type DiskBackend, diskBackends, openDisk, refusalOfWrite } from './open-disk.ts';
 
-/** One page of a database, and a group of pages. */
+/** The append sizes to benchmark: a single database page, and a batch of pages. */
 const appendSizes = [4096, 65_536] as const;
 const fileBytes = 8 * 1024 * 1024;
-/** At least this many appends of each size: fewer would give no useful p99. */
+/** The minimum number of appends per size. Fewer would not give a meaningful p99. */
 const fewestAppends = 100;
-/** The back ends are measured alternately, this many times each: a busy moment of the disk then affects all of them. */
+/**
+ * The benchmark runs the disk backends in turn, repeating the cycle this many times, so that a
+ * burst of unrelated disk activity affects them all equally.
+ */
 const rounds = 8;
 
-/** How long durable appends of one size took. Each append started when the one before had ended. */
+/** Latency statistics for sequential durable appends of one size. */
 export interface AppendTimes {
   readonly sizeBytes: number;
   readonly count: number;
@@ -21,31 +24,41 @@ export interface AppendTimes {
   readonly p99Us: number;
   readonly maxUs: number;
   readonly perSecond: number;
-  /** Each bucket counts the appends up to its bound that do not fit into the bucket before. The bounds double. */
+  /**
+   * The latency histogram. Each bucket counts the appends that took at most `upToUs` microseconds,
+   * but longer than the previous bucket's limit. The limits double from one bucket to the next.
+   */
   readonly histogram: readonly { readonly upToUs: number; readonly count: number }[];
 }
 
-/** What was measured for one way to write the log. */
+/** The measurements for one disk backend. */
 interface BackendReport {
   readonly backend: DiskBackend;
-  /** Why this back end does not work on this machine; undefined when it works. */
+  /** Why this backend does not work on this machine, or undefined if it does. */
   readonly obstacle: string | undefined;
   readonly appends: readonly AppendTimes[];
 }
 
-/** How well a directory suits the log. */
+/** Describes how well suited a directory is for the log. */
 export interface DiskReport {
   readonly directory: string;
   readonly directIo: boolean;
-  /** Whether each durable write must flush the device's cache (see `needsFlush` in device-cache.ts). */
+  /**
+   * Whether every durable write must flush the device's cache (see `needsFlush` in
+   * device-cache.ts).
+   */
   readonly needsFlush: boolean;
-  /** Best first: a server uses the first back end without an obstacle. */
+  /**
+   * The results for each disk backend, in order of preference. A server uses the first one that
+   * works on this machine, that is, whose `obstacle` is undefined.
+   */
   readonly backends: readonly BackendReport[];
 }
 
 /**
- * Measures durable appends in `directory` with each back end; takes about `seconds` in all. Removes its file at the end.
- * When this process is killed the file stays, and the next start of a server in the directory removes it.
+ * Benchmarks durable appends in `directory` with each backend, for about `seconds` in total, and
+ * then removes its file. If the process is killed, the file remains until a server next starts in
+ * the directory.
  */
 export async function checkDisk(directory: string, seconds: number): Promise<DiskReport> {
   const path = join(directory, `tmp-check-disk-${process.pid}`);
@@ -78,12 +91,12 @@ export async function checkDisk(directory: string, seconds: number): Promise<Dis
   }
 }
 
-/** A back end that is being measured. Either `disk` or `obstacle` is defined. */
+/** A backend under test. Exactly one of `disk` and `obstacle` is defined. */
 interface Opened {
   readonly backend: DiskBackend;
   readonly disk: (Disk & { close?(): void }) | undefined;
   readonly obstacle: string | undefined;
-  /** The measured times in microseconds, by size of the append. */
+  /** The measured latencies in microseconds, keyed by append size. */
   readonly latencies: Map<number, number[]>;
 }
 
@@ -100,10 +113,10 @@ async function open(backend: DiskBackend, directory: string): Promise<Opened> {
   }
 }
 
-/** Whether the file system supports direct I/O, and whether the device needs flushes. */
+/** Determines whether the file system supports direct I/O, and whether the device needs flushes. */
 async function describe(path: string): Promise<{ directIo: boolean; flushes: boolean }> {
   const { O_DIRECT, O_WRONLY } = constants;
-  // macOS has no such flag.
+  // macOS has no O_DIRECT.
   const direct =
     O_DIRECT === undefined
       ? undefined
@@ -114,7 +127,9 @@ async function describe(path: string): Promise<{ directIo: boolean; flushes: boo
   return { directIo: direct !== undefined, flushes };
 }
 
-/** Appends for about `budgetMs` and adds the measured times, in microseconds, to `latencies`. */
+/**
+ * Appends for about `budgetMs`, and adds the measured latencies to `latencies`, in microseconds.
+ */
 async function append(
   disk: Disk,
   path: string,
@@ -154,7 +169,7 @@ function timesOf(sizeBytes: number, latencies: readonly number[]): AppendTimes {
   };
 }
 
-/** Leaves out the empty buckets at both ends. */
+/** Builds the histogram, omitting empty buckets at both ends. */
 function histogramOf(sorted: readonly number[]): AppendTimes['histogram'] {
   const powerOf = (latency: number): number => Math.max(0, Math.ceil(Math.log2(latency)));
   const [first, last] = [powerOf(sorted[0] ?? 1), powerOf(sorted.at(-1) ?? 1)];

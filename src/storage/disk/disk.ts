@@ -1,26 +1,29 @@
 /**
- * The file operations that this folder needs. There are three implementations: node-disk.ts (node:fs), native-disk.ts
- * (the addon), and the simulator's disk in memory, which loses or tears writes that were not synced. All of them pass
- * the tests in test/conformance/disk.ts.
+ * The file operations that the storage layer needs. There are three implementations: node-disk.ts
+ * (node:fs), native-disk.ts (the addon), and the simulator's in-memory disk, which loses or tears
+ * unsynced writes. All of them pass the tests in test/conformance/disk.ts.
  *
- * Paths are absolute. An operation that fails rejects with an error that has a `code` as errors of Node have (ENOENT,
- * EEXIST, EIO). When the device is full the operation rejects with a DiskFullError.
+ * Paths are absolute. A failed operation rejects with an error that has a Node-style `code`
+ * (ENOENT, EEXIST, EIO), or with a DiskFullError if the device is full.
  */
 export interface Disk {
-  /** The names in a directory, unsorted. Rejects when the directory does not exist. */
+  /** Lists a directory in no particular order. Rejects if the directory does not exist. */
   list(directory: string): Promise<readonly string[]>;
-  /** A file that is removed while it is open can be read until it is closed. */
+  /** Opens a file for reading. It stays readable until closed, even if it is removed. */
   openForReading(path: string): Promise<ReadableFile>;
-  /** Creates a file with mode 0600. Rejects when the file exists. */
+  /** Creates a file with mode 0600. Rejects if the file exists. */
   create(path: string): Promise<WritableFile>;
-  /** Opens an existing file to change it in place. */
+  /** Opens an existing file for modification in place. */
   openForWriting(path: string): Promise<WritableFile>;
-  /** Opens an existing file for durable writes. Writes must stay within its present size. */
+  /** Opens an existing file for durable writes, which must stay within its current size. */
   openLog(path: string): Promise<LogFile>;
   /**
-   * Creates a log file of `sizeBytes` zeros; the file and its name are durable. Until the file is complete its name starts
-   * with `tmp-`. Disks have this operation only when it is faster than `create`, `write` and `rename`. Resolves to undefined
-   * when the file system does not support it: then use those.
+   * Creates a zero-filled log file of `sizeBytes`, and makes both the file and its name durable.
+   * The name has a `tmp-` prefix until the file is complete.
+   *
+   * This method is optional. An implementation only provides it if it can do the job faster than
+   * the caller could with `create`, `write` and `rename`. It resolves to undefined if the file
+   * system does not support the faster way, in which case the caller must use those methods.
    */
   readonly createLog?: (
     directory: string,
@@ -29,61 +32,79 @@ export interface Disk {
   ) => Promise<LogFile | undefined>;
   /** A faster implementation of the checksum in crc.ts, if this disk has one. */
   readonly crc?: (bytes: Uint8Array, previous?: number) => number;
-  /** Zeroed memory for `writeDurably`, aligned as the disk needs it. */
+  /** Allocates a zeroed buffer for `writeDurably`, with the alignment that the disk requires. */
   allocate(sizeBytes: number): Buffer;
   /**
-   * Tells the disk that a durable write has taken seconds. A disk whose writes can get stuck in the operating system then
-   * starts them again in another way. A write that is only slow is not affected.
+   * Tells the disk that a durable write has been pending for seconds. A backend whose writes can
+   * get stuck in the kernel, such as io_uring, cancels and resubmits them. A write that is merely
+   * slow is unaffected.
    */
   readonly nudge?: () => void;
-  /** Replaces an existing `to` in one step. */
+  /** Renames a file, atomically replacing `to` if it exists. */
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
-  /** How many bytes are free for files in the directory. Absent when the disk cannot tell. */
+  /**
+   * Returns the free space available to files in the directory. Absent if the disk cannot determine
+   * it.
+   */
   readonly freeBytes?: (directory: string) => Promise<number>;
-  /** Makes creations, renames and removals in the directory durable. */
+  /** Makes file creations, renames and removals in the directory durable. */
   syncDirectory(directory: string): Promise<void>;
 }
 
 export interface ReadableFile {
   readonly sizeBytes: number;
-  /** The number by which all threads of this process can read the file. Absent: there is none. */
+  /**
+   * The file descriptor, through which any thread of this process can read the file. Absent if
+   * there is none.
+   */
   readonly descriptor?: number;
-  /** Fills `target` with the bytes from `offset`. Resolves to their number, which is smaller at the end of the file. */
+  /**
+   * Fills `target` from `offset`. Resolves to the number of bytes read, which is only short at the
+   * end of the file.
+   */
   read(target: Uint8Array, offset: number): Promise<number>;
-  /** The same at once: the thread waits for the disk. */
+  /** The synchronous form of `read`, which blocks the thread. */
   readNow(target: Uint8Array, offset: number): number;
-  /** Reads into several targets with one call. Resolves to the number of bytes, which may be too small: call `readScattered` instead. */
+  /**
+   * Reads into several buffers with a single call, and resolves to the number of bytes read. It may
+   * read fewer bytes than requested, so callers should go through `readScattered`, which handles
+   * that.
+   */
   readonly readTogether?: (targets: readonly Uint8Array[], offset: number) => Promise<number>;
   close(): Promise<void>;
 }
 
 export interface WritableFile {
-  /** Writes bytes and extends the file if necessary. They are durable only after `sync`. */
+  /** Writes bytes, extending the file if necessary. They are not durable until `sync`. */
   write(source: Uint8Array, offset: number): Promise<void>;
-  /** Makes all writes so far and the file's size durable. */
+  /** Makes all previous writes and the file's size durable. */
   sync(): Promise<void>;
-  /** Sets the size of the file. Bytes that are added are zero. */
+  /** Sets the file's size, padding with zeros if it grows. */
   truncate(sizeBytes: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** The block size of direct I/O: offset, length and memory address of `writeDurably` are multiples of it. */
+/**
+ * The block size for direct I/O. The offset, length and buffer address of every `writeDurably` must
+ * be multiples of it.
+ */
 export const blockBytes = 4096;
 
 export interface LogFile {
   /**
-   * Writes `source` at `offset` and makes it durable, in one operation. `source` is memory from `Disk.allocate`, or a part
-   * of it. Wait for a call to end before the next on the same file.
+   * Writes `source` at `offset` and makes it durable in a single operation. `source` must be all or
+   * part of a buffer from `Disk.allocate`. Calls on the same file must not overlap.
    *
-   * After a failure the file's content at that place is unknown, and the caller must not try again. The exception is a
-   * full device (DiskFullError): then the caller may write the same bytes to the same place again.
+   * After a failure, the contents of that range are unknown and the caller must not retry. The
+   * exception is a DiskFullError, after which the same bytes may be written to the same offset
+   * again.
    */
   writeDurably(source: Uint8Array, offset: number): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Reads a whole file into memory: for small files only. */
+/** Reads an entire file into memory. Only use it for small files. */
 export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   const file = await disk.openForReading(path);
   try {
@@ -94,17 +115,22 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-/** Creates a file with these bytes, as `createDurably` does. */
+/** Creates a file with the given contents. See `createDurably`. */
 export function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   return createDurably(disk, path, (file) => file.write(bytes, 0));
 }
 
-/** Written between two syncs. The log has to wait for so much, and a large file takes no longer with such small steps. */
+/**
+ * When writing a large file, the number of bytes written between fsyncs. This bounds the amount of
+ * unflushed data that a concurrent write to the Raft log may have to wait for, and is still large
+ * enough not to slow down the large file.
+ */
 const stepBytes = 1024 * 1024;
 
 /**
- * A file that becomes durable in steps while it is written. Otherwise the operating system would write hundreds of MiB at once at the
- * end, and the log would have to wait for that: 4 KiB take up to 0.25 s then.
+ * Wraps a file so that it is synced incrementally as it is written. Otherwise, the operating system
+ * would flush hundreds of MiB at the end and stall the Raft log on the same disk, where a 4 KiB
+ * write could then take up to 0.25 s.
  */
 export function durableInSteps(file: WritableFile): WritableFile {
   let writtenBytes = 0;
@@ -125,8 +151,8 @@ export function durableInSteps(file: WritableFile): WritableFile {
 }
 
 /**
- * Creates a file, waits until `write` has written its content, and makes the content durable. The file's name is durable only
- * after `syncDirectory`. When anything fails the file is removed again.
+ * Creates a file, lets `write` fill it, and syncs its contents. The name is not durable until
+ * `syncDirectory`. On any failure, the file is removed.
  */
 export async function createDurably<Result>(
   disk: Disk,
@@ -141,7 +167,7 @@ export async function createDurably<Result>(
   }
 }
 
-/** Like `createDurably`, but the file stays when `write` fails. */
+/** Like `createDurably`, but keeps the file if `write` fails. */
 export async function createAndKeep<Result>(
   disk: Disk,
   path: string,

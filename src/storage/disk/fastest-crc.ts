@@ -1,10 +1,13 @@
 import type { NativeAddon } from '../../native/addon.ts';
 import { crc } from './crc.ts';
 
-/** A shorter checksum is faster in JavaScript than a call into the addon. */
+/** Below this size, computing the checksum in JavaScript is faster than calling the addon. */
 const leastNativeBytes = 256;
 
-/** The checksum of crc.ts. The addon computes it if there is one: it is faster, above all before V8 has optimized anything. */
+/**
+ * Returns the fastest implementation of the checksum in crc.ts. The addon's is used if available,
+ * since it is faster, especially before V8 has warmed up.
+ */
 export function fastestCrc(addon: NativeAddon | undefined): typeof crc {
   if (addon === undefined) return crc;
   return (bytes, previous = 0) =>

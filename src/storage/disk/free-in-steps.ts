@@ -5,20 +5,27 @@ import { promisify } from 'node:util';
 import type { Disk } from './disk.ts';
 
 /*
- * A file system may tell the disk of each block that becomes free (the mount option `discard`), and durable writes wait meanwhile. For a file of
- * gigabytes that takes seconds. So large files are freed a chunk at a time.
+ * Large files are freed a chunk at a time. With the `discard` mount option, the file system reports
+ * every freed block to the device, which stalls durable writes. For a multi-gigabyte file, that
+ * takes seconds.
  */
 
 const stepBytes = 8 * 1024 * 1024;
 
-/** Closes a file without a name, and frees its space. The thread does not wait. Nobody may read the file any more. */
+/**
+ * Frees an unlinked file's space and closes it, without blocking the thread. The file must have no
+ * remaining readers.
+ */
 export function freeInSteps(descriptor: number): void {
   void shrink(descriptor).then(() => fs.close(descriptor, () => {}));
 }
 
 /**
- * Removes a file, as `disk.remove` does. The content stays for everybody who has the file open, and under its other names.
- * @param isOpenOnce whether nobody else has a file open, in this process or in another one
+ * Removes a file like `disk.remove`, but frees its space gradually by truncating it in steps. The
+ * truncation is skipped if the file is still open elsewhere or has other hard links, so that those
+ * users keep its contents.
+ * @param isOpenOnce returns whether the given descriptor is the only one, in any process, that has
+ * the file open
  */
 export async function removeInSteps(
   disk: Pick<Disk, 'remove' | 'syncDirectory'>,
@@ -31,7 +38,8 @@ export async function removeInSteps(
   try {
     await disk.remove(path);
     if (file === undefined) return;
-    // After a power cut the name must not come back with a shorter file.
+    // Make the removal durable before truncating. Otherwise, after a power failure, the file could
+    // reappear under its name with part of its contents missing.
     await disk.syncDirectory(dirname(path));
     if ((await file.stat()).nlink === 0 && isOpenOnce(file.fd)) await shrink(file.fd);
   } finally {
@@ -46,6 +54,6 @@ async function shrink(descriptor: number): Promise<void> {
       await promisify(fs.ftruncate)(descriptor, left);
     }
   } catch {
-    // Closing the file frees everything that is left.
+    // Ignore the error, since closing the file frees whatever space is left.
   }
 }

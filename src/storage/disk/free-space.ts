@@ -1,17 +1,20 @@
 import { statfsSync } from 'node:fs';
 
-/** The size of a file system, and how much of it this process can still use. */
+/** A file system's total size, and the space still available to this process. */
 export interface FreeSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
 
-/** Asks the file system of a directory. Undefined: it does not tell. */
+/**
+ * Queries the file system that holds a directory. Returns undefined if it does not report its size.
+ */
 export function freeSpaceOf(directory: string): FreeSpace | undefined {
   try {
     const { bavail, bfree, blocks, bsize } = statfsSync(directory);
     if (blocks === 0) return undefined;
-    // Only root may use the reserved blocks.
+    // Count the file system's reserved blocks as free only when running as root, since other users
+    // cannot allocate them.
     const free = process.getuid?.() === 0 ? bfree : bavail;
     return { freeBytes: free * bsize, totalBytes: blocks * bsize };
   } catch {

@@ -14,25 +14,35 @@ type Settle = (result: number) => void;
 type Writer = InstanceType<NativeAddon['DurableWriter']>;
 
 /**
- * A disk that writes the log through the addon. One request writes the bytes and makes them durable, with direct I/O and
- * without libuv's thread pool. Everything else goes through node:fs. Use it only on the thread that created it.
+ * A disk that writes the log through the addon. A single request both writes the bytes and makes
+ * them durable, using direct I/O and bypassing libuv's thread pool. Everything else goes through
+ * node:fs. It must only be used on the thread that created it.
  *
- * A thread of the addon creates the segments. It bypasses the page cache: later direct writes to the segment would be slower
- * if its pages were in the cache.
+ * Segments are created on an addon thread, bypassing the page cache, because cached pages would
+ * slow down later direct writes to the segment.
  */
 export class NativeDisk implements Disk {
   readonly crc: NonNullable<Disk['crc']>;
   readonly #node = new NodeDisk();
   readonly #addon: NativeAddon;
   readonly #writer: Writer;
-  /** The callbacks of the writes in flight, at the position of their tickets. */
+  /**
+   * The completion callbacks of the writes in flight, indexed by the ticket number that the addon
+   * returned for each write.
+   */
   readonly #waiting: (Settle | undefined)[];
-  /** Earlier answers of `needsFlush`, by directory. */
+  /** Cached results of `needsFlush`, keyed by directory. */
   readonly #needsFlush = new Map<string, boolean>();
-  /** Creates segments. Started with the first segment. */
+  /**
+   * A second addon writer, used only to create log files (segments), with its completion callbacks.
+   * It is started when the first segment is needed.
+   */
   #maker: { readonly writer: Writer; readonly waiting: (Settle | undefined)[] } | undefined;
 
-  /** @throws Error when `ioUring` is true and this machine does not allow io_uring */
+  /**
+   * @param ioUring whether to write through io_uring rather than on a dedicated thread
+   * @throws Error if `ioUring` is true but io_uring is not allowed on this machine
+   */
   constructor(addon: NativeAddon, ioUring: boolean) {
     this.#addon = addon;
     this.crc = fastestCrc(addon);
@@ -56,10 +66,12 @@ export class NativeDisk implements Disk {
     const result = await new Promise<number>((resolve) => {
       waiting[writer.createZeroed(directory, `tmp-${name}`, name, sizeBytes)] = resolve;
     });
-    // This file system has no direct I/O: the caller creates the segment with other operations.
+    // This file system does not support direct I/O, so the caller falls back to creating the
+    // segment itself.
     if (result === invalidArgument) return undefined;
     if (result < 0) throw failureOf(path, result, 'create');
-    // The answer is the same for all files of a directory, and `needsFlush` uses the thread pool.
+    // Cache the result, since it is the same for every file in a directory and `needsFlush` uses
+    // the thread pool.
     const separateSync = this.#needsFlush.get(directory) ?? (await needsFlush(result));
     this.#needsFlush.set(directory, separateSync);
     return new NativeLogFile(path, { descriptor: result, direct: true, separateSync }, this.#start);
@@ -75,10 +87,17 @@ export class NativeDisk implements Disk {
     return Buffer.from(arena, 0, sizeBytes);
   }
 
-  /** Repeats, in another way, the syncs that the kernel has not started because it could create no thread for them. */
+  /**
+   * Recovers from io_uring fsyncs that are stuck because the kernel could not create a worker
+   * thread to run them. The fsyncs are cancelled, and their writes are resubmitted with RWF_DSYNC,
+   * which needs no separate fsync.
+   */
   readonly nudge = (): void => this.#writer.takeBackSyncs();
 
-  /** Waits for the writes in flight and frees the addon's resources. The promises of these writes never settle. */
+  /**
+   * Waits for the writes in flight and frees the addon's resources. The promises of those writes
+   * never settle.
+   */
   close(): void {
     this.#writer.close();
     this.#maker?.writer.close();
@@ -117,7 +136,7 @@ export class NativeDisk implements Disk {
   }
 }
 
-/** Creates a writer of the addon, and the list of callbacks for its results. */
+/** Creates an addon writer, along with the callback table for its completions. */
 function openWriter(
   addon: NativeAddon,
   ioUring: boolean,
@@ -142,10 +161,13 @@ interface WriteRequest {
   readonly separateSync: boolean;
 }
 
-/** Starts a write. `settle` gets the number of bytes written, or a negative errno. */
+/** Starts a write. `settle` is called with the number of bytes written, or a negative errno. */
 type StartWrite = (request: WriteRequest, settle: Settle) => void;
 
-/** An open file: with direct I/O or through the page cache, and whether a write needs a separate sync. */
+/**
+ * An open file, with flags for whether it uses direct I/O and whether its writes need a separate
+ * fsync.
+ */
 interface Opened {
   readonly descriptor: number;
   readonly direct: boolean;
@@ -166,7 +188,8 @@ class NativeLogFile implements LogFile {
   writeDurably(source: Uint8Array, offset: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (result: number): void => {
-        // The kernel may write only a part, usually just before the device is full.
+        // After a short write that ends on a block boundary, write the remainder. The kernel
+        // usually returns a short write just before the device fills up.
         if (result === source.length) resolve();
         else if (result > 0 && result % blockBytes === 0 && result < source.length) {
           this.writeDurably(source.subarray(result), offset + result).then(resolve, reject);
@@ -184,7 +207,10 @@ class NativeLogFile implements LogFile {
     return closeDescriptor(this.#path, this.#opened.descriptor);
   }
 
-  /** Some file systems open a file for direct I/O and then refuse every direct write. */
+  /**
+   * Falls back to buffered I/O. Some file systems allow a file to be opened for direct I/O, but
+   * then reject every direct write.
+   */
   async #reopenBuffered(): Promise<void> {
     const opened = await openBuffered(this.#path);
     await closeDescriptor(this.#path, this.#opened.descriptor);
@@ -192,10 +218,13 @@ class NativeLogFile implements LogFile {
   }
 }
 
-/** -EINVAL: the file system does not support direct I/O. */
+/** -EINVAL, which here means that the file system does not support direct I/O. */
 const invalidArgument = -22;
 
-/** Opens a file for direct I/O; through the page cache when the file system has no direct I/O. Writes are durable in both. */
+/**
+ * Opens a file for direct I/O, or for buffered I/O if the file system does not support that. Writes
+ * are durable either way.
+ */
 async function openDirect(path: string): Promise<Opened> {
   try {
     const descriptor = await openDescriptor(path, constants.O_WRONLY | constants.O_DIRECT);
@@ -211,7 +240,10 @@ async function openBuffered(path: string): Promise<Opened> {
   return { descriptor, direct: false, separateSync: false };
 }
 
-/** The error for a `result` that is a negative errno, or a number of bytes that is no whole number of blocks. */
+/**
+ * Creates the error for a `result` that is either a negative errno or a short write that ends
+ * partway through a block.
+ */
 function failureOf(path: string, result: number, operation = 'write'): Error {
   if (result >= 0) return new Error(`${path}: a write ended after ${result} bytes`);
   const code = getSystemErrorName(result);

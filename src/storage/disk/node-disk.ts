@@ -3,13 +3,14 @@ import { dirname } from 'node:path';
 import { DiskFullError } from '../errors.ts';
 import type { Disk, LogFile, ReadableFile, WritableFile } from './disk.ts';
 
-/** The flags to create a file. It must not exist. */
+/** The open flags for creating a file that must not exist yet. */
 export const newFile = fs.constants.O_CREAT | fs.constants.O_EXCL | fs.constants.O_RDWR;
 
 /**
- * A disk that uses node:fs. A durable write is one write to a file that is open with O_DSYNC: it uses libuv's thread pool
- * once, while write and fdatasync would use it twice. The code uses callbacks and file descriptors because the promises and
- * FileHandles of Node take a third more processor time for each append.
+ * A disk backed by node:fs. A durable write is a single write to a file opened with O_DSYNC, which
+ * takes one trip through libuv's thread pool where write plus fdatasync would take two. The code
+ * uses callbacks and raw descriptors, because Node's promises and FileHandles cost a third more CPU
+ * time per append.
  */
 export class NodeDisk implements Disk {
   list(directory: string): Promise<readonly string[]> {
@@ -71,7 +72,9 @@ export class NodeDisk implements Disk {
       fs.constants.O_RDONLY | fs.constants.O_DIRECTORY,
     );
     try {
-      // Not through `call`: it reports a full device as DiskFullError, and the caller would repeat a rename that is done.
+      // Do not use the `call` helper here. It would report a full device as a DiskFullError, and
+      // the caller would then retry its whole operation, including a rename that has already
+      // happened.
       await new Promise<void>((resolve, reject) => {
         fs.fsync(descriptor, (error) => (error ? reject(error) : resolve()));
       });
@@ -83,7 +86,10 @@ export class NodeDisk implements Disk {
 
 type Done<T> = (error: NodeJS.ErrnoException | null, value: T) => void;
 
-/** Calls a function of node:fs. Rejects with a DiskFullError when the device is full: the caller may wait for space. */
+/**
+ * Calls a node:fs function. Rejects with a DiskFullError if the device is full, so that the caller
+ * can wait for space.
+ */
 function call<T = void>(path: string, start: (done: Done<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     start((error, value) => (error ? reject(translated(path, error)) : resolve(value)));
@@ -96,7 +102,10 @@ function translated(path: string, error: NodeJS.ErrnoException): Error {
     : error;
 }
 
-/** Opens a file; the caller closes the descriptor. A new file gets mode 0600 and the owner of its directory. */
+/**
+ * Opens a file and returns a descriptor that the caller must close. A new file is given mode 0600
+ * and its directory's owner.
+ */
 export async function openDescriptor(path: string, flags: number): Promise<number> {
   const descriptor = await call<number>(path, (done) => fs.open(path, flags, 0o600, done));
   if ((flags & fs.constants.O_EXCL) !== 0) await keepOwner(path, descriptor);
@@ -104,8 +113,9 @@ export async function openDescriptor(path: string, flags: number): Promise<numbe
 }
 
 /**
- * With this flag a read does not store when it happened. Otherwise it may have to wait for the journal of the file system, which is busy
- * while large files are removed. Only the owner of a file may use the flag.
+ * Keeps reads from updating the access time. Such an update may have to wait for the file system's
+ * journal, which is busy while large files are being removed. Only a file's owner may use this
+ * flag.
  */
 export const withoutAccessTime = fs.constants.O_NOATIME ?? 0;
 
@@ -118,7 +128,7 @@ async function openToRead(path: string): Promise<number> {
   }
 }
 
-/** Creates an empty file. An existing file stays as it is. */
+/** Creates an empty file, leaving an existing one unchanged. */
 export async function touch(path: string): Promise<void> {
   try {
     await closeDescriptor(path, await openDescriptor(path, newFile));
@@ -128,25 +138,26 @@ export async function touch(path: string): Promise<void> {
 }
 
 /**
- * Gives a new file or socket the owner and group of its directory, when this process runs as root. Otherwise a command that
- * root runs in the data directory of a service would leave files that the service cannot open. The addon does the same for
- * the segments that it creates.
+ * When running as root, gives a new file or socket the owner and group of its directory. Otherwise,
+ * a command run by root in a service's data directory would leave files that the service cannot
+ * open. The addon does the same for the segments that it creates.
  *
- * @param descriptor of the open file; undefined for a socket
+ * @param descriptor the open file's descriptor, or undefined for a socket
  */
 export async function keepOwner(path: string, descriptor?: number): Promise<void> {
   if (process.geteuid?.() !== 0) return;
   const { uid, gid } = await call<fs.Stats>(path, (done) => fs.stat(dirname(path), done));
   if (uid === 0 && gid === 0) return;
   await new Promise<void>((resolve) => {
-    // Errors are ignored: in some containers and on some network file systems root may not change the owner.
+    // Ignore errors, because in some containers and on some network file systems, even root cannot
+    // change ownership.
     const done = (): void => resolve();
     if (descriptor === undefined) fs.lchown(path, uid, gid, done);
     else fs.fchown(descriptor, uid, gid, done);
   });
 }
 
-/** Closes a descriptor from `openDescriptor`; `path` is for the error message. */
+/** Closes a descriptor from `openDescriptor`. `path` is only used for error messages. */
 export function closeDescriptor(path: string, descriptor: number): Promise<void> {
   return call(path, (done) => fs.close(descriptor, (error) => done(error ?? null)));
 }
@@ -160,7 +171,10 @@ function writable(path: string, descriptor: number): WritableFile {
   };
 }
 
-/** Writes all of `source`. The kernel may write only a part at a time, usually just before the device is full. */
+/**
+ * Writes all of `source`, continuing after short writes, which usually occur just before the device
+ * fills up.
+ */
 function writeFully(
   path: string,
   descriptor: number,
@@ -202,7 +216,7 @@ async function readFully(
   return filled;
 }
 
-/** Reads until `target` is full or the file ends. The thread waits for the disk. */
+/** Reads synchronously until `target` is full or the file ends. */
 export function readFullyNow(descriptor: number, target: Uint8Array, offset: number): number {
   let filled = 0;
   while (filled < target.length) {

@@ -5,22 +5,22 @@ import { blockBytes, type Disk } from './disk.ts';
 import { NativeDisk } from './native-disk.ts';
 import { NodeDisk, touch } from './node-disk.ts';
 
-/** The ways to write the log, best first. */
+/** The backends for writing the log, in order of preference. */
 export const diskBackends = ['io_uring', 'thread', 'node'] as const;
 export type DiskBackend = (typeof diskBackends)[number];
 
 export interface OpenedDisk {
   readonly disk: Disk;
   readonly backend: DiskBackend;
-  /** Why no better back end was chosen; empty for the best one. */
+  /** Why a better backend was not chosen. Empty if this is the best one. */
   readonly reason: string;
 }
 
 /**
- * Opens the best back end that works on this machine, or exactly the `wanted` one. Use the disk only on the thread that
- * opened it.
+ * Opens the `wanted` backend or, by default, the best one that works on this machine. The disk must
+ * only be used on the thread that opened it.
  *
- * @throws Error when the wanted back end does not work here
+ * @throws Error if the requested backend does not work here
  */
 export function openDisk(wanted: DiskBackend | 'auto' = 'auto'): OpenedDisk {
   if (wanted === 'node') return { disk: new NodeDisk(), backend: 'node', reason: 'asked for' };
@@ -33,8 +33,10 @@ export function openDisk(wanted: DiskBackend | 'auto' = 'auto'): OpenedDisk {
 }
 
 /**
- * The same for the log in `directory`. The writer thread uses a system call that some kernels refuse, such as gVisor, and only a write
- * tells. So `auto` tries one before it relies on that thread.
+ * Like `openDisk`, but also checks that the backend works in `directory`. The `thread` backend uses
+ * a system call that some kernels, such as gVisor, reject, and the only way to find out is to try.
+ * If `auto` selects that backend, this function therefore performs a test write, and falls back to
+ * node:fs if it is rejected.
  */
 export async function openDiskFor(
   directory: string,
@@ -49,12 +51,12 @@ export async function openDiskFor(
   return { disk: new NodeDisk(), backend: 'node', reason };
 }
 
-/** The errors with which a kernel or a sandbox refuses a system call or one of its flags. */
+/** The error codes with which a kernel or sandbox rejects a system call or one of its flags. */
 const refusals = ['ENOTSUP', 'ENOSYS', 'EINVAL', 'EPERM'];
 
 /**
- * Tries a durable write in `directory`, and returns the code with which the kernel refuses it. Other failures, such as a full disk, are
- * left to the writes of the log, which know what to do.
+ * Attempts a durable write in `directory`, and returns the error code if the kernel does not
+ * support it. Other failures, such as a full disk, are left for the log's own writes to handle.
  */
 export async function refusalOfWrite(disk: Disk, directory: string): Promise<string | undefined> {
   const path = join(directory, `tmp-probe-${process.pid}`);
@@ -74,7 +76,10 @@ function exactly(addon: NativeAddon, backend: 'io_uring' | 'thread'): OpenedDisk
   return { disk: new NativeDisk(addon, backend === 'io_uring'), backend, reason: 'asked for' };
 }
 
-/** io_uring may be available and still fail to open, for example because of a memory limit. */
+/**
+ * Opens the best native backend. io_uring can be available and still fail to initialize, for
+ * example because of a memory limit.
+ */
 function bestOf(addon: NativeAddon): OpenedDisk {
   let obstacle = addon.ioUringObstacle();
   if (obstacle === null) {

@@ -1,10 +1,13 @@
 import type { ReadableFile } from './disk.ts';
 
 const chunkBytes = 1024 * 1024;
-/** Chunks that are read before somebody asks for them. */
+/** The number of chunks to prefetch. */
 const chunksAhead = 4;
 
-/** A file that is read from its beginning to its end: the disk reads the next chunks while the last one is used. */
+/**
+ * Wraps a file for sequential reading, prefetching the next chunks while the current one is
+ * processed.
+ */
 export function readingAhead(file: ReadableFile): ReadableFile {
   const chunks = new Map<number, Promise<Buffer>>();
   const begin = (chunk: number): Promise<Buffer> => {
@@ -14,7 +17,7 @@ export function readingAhead(file: ReadableFile): ReadableFile {
     const read = file
       .read(bytes, chunk * chunkBytes)
       .then((count) => bytes.subarray(0, Math.max(0, count)));
-    // The caller that waits for the chunk gets the error.
+    // Avoid an unhandled rejection. The error surfaces in the caller that awaits the chunk.
     read.catch(() => {});
     chunks.set(chunk, read);
     return read;

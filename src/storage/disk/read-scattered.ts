@@ -1,6 +1,9 @@
 import type { ReadableFile } from './disk.ts';
 
-/** Fills `targets` one after the other with the bytes from `offset`. Resolves to their number, which is smaller at the end of the file. */
+/**
+ * Fills `targets` in order, starting at `offset`. Resolves to the number of bytes read, which is
+ * only short at the end of the file.
+ */
 export async function readScattered(
   file: ReadableFile,
   targets: readonly Uint8Array[],

@@ -2,16 +2,18 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { DiskStalledError } from '../errors.ts';
 
 /**
- * How long one durable write may take before the disk counts as failed. Devices that recover from an error, and storage
- * that switches to another path, need less time. A leader has lost its leadership long before.
+ * How long a durable write may take before the disk is considered failed. Transient problems, such
+ * as a device's error recovery or a failover to another storage path, take less time than this. The
+ * cluster does not wait this long, since a leader with a stalled disk loses its leadership much
+ * sooner.
  */
 export const stallLimitMs = 60_000;
 
 const tickMs = 1000;
 
 /**
- * Notices a durable write that does not end. It counts the ticks of a timer instead of reading the clock: when the process
- * or the machine is suspended, no ticks are counted, and the disk is not blamed.
+ * A watchdog for durable writes that never complete. It counts timer ticks instead of reading the
+ * clock, so that the disk is not blamed for time in which the process or machine was suspended.
  */
 export class StallWatch {
   readonly #clock: Clock;
@@ -22,8 +24,8 @@ export class StallWatch {
   #timer: Timer | undefined;
 
   /**
-   * @param nudge called once a second while a write takes long (see `Disk.nudge`)
-   * @param stalled called once, when a write has taken longer than `stallLimitMs`
+   * @param nudge called once per second while a write is slow (see `Disk.nudge`)
+   * @param stalled called once if a write takes longer than `stallLimitMs`
    */
   constructor(clock: Clock, nudge: () => void, stalled: (error: DiskStalledError) => void) {
     this.#clock = clock;
@@ -34,20 +36,24 @@ export class StallWatch {
       this.#ticks += 1;
       if (this.#ticks * tickMs > stallLimitMs)
         return this.#stalled(new DiskStalledError(this.#path, stallLimitMs / 1000));
-      // At the first tick the write may have begun just now.
+      // Ask the disk to resubmit a write that may be stuck, but not on the first tick, when the
+      // write may have only just started.
       if (this.#ticks > 1) nudge();
       this.#wait();
     };
   }
 
-  /** Call this when a durable write to `path` starts or is repeated. */
+  /** Call this when a durable write to `path` starts or is retried. */
   begin(path: string): void {
     this.#path = path;
     this.#ticks = 0;
     if (this.#timer === undefined) this.#wait();
   }
 
-  /** Call this when the write has succeeded or failed. The timer keeps running: the next write usually starts soon. */
+  /**
+   * Call this when the write has succeeded or failed. The timer keeps running, because the next
+   * write usually follows soon.
+   */
   end(): void {
     this.#path = undefined;
   }

@@ -4,13 +4,16 @@ import type { Entry } from '../../raft/types.ts';
 import { batchHeadersBytes } from './segment.ts';
 import type { Batch } from './segment-reader.ts';
 
-/** Where an entry is in the log. */
+/** The location of an entry in the log. */
 export interface EntryPlace {
-  /** The segment, as it is called when the start is over. */
+  /**
+   * The log file (segment) that contains the entry. Startup recovery may rename the file, and
+   * `path` is its name after that.
+   */
   readonly segment: { readonly path: string };
   readonly batchAt: number;
   readonly batchBytes: number;
-  /** Where the data of the entry begins in the file. */
+  /** The file offset of the entry's payload. */
   readonly dataAt: number;
 }
 
@@ -27,7 +30,11 @@ export function visitPlaces(
   }
 }
 
-/** The entry as a part of a transaction whose pages stay in the log. `data` may end before them. Undefined: it is none. */
+/**
+ * If an entry is one part of a large transaction and its pages can stay in the on-disk log, returns
+ * its metadata and the location of those pages. Returns undefined for any other entry. Only the
+ * metadata at the start of the entry's `data` is read, so the pages need not be present.
+ */
 export function partAt(
   { data, type }: Entry,
   { batchAt, batchBytes, dataAt, segment }: EntryPlace,
@@ -35,7 +42,7 @@ export function partAt(
   const headBytes = type === 'command' ? headBytesOf(data) : undefined;
   if (headBytes === undefined || headBytes > data.length) return undefined;
   return {
-    // A copy: the data points into a larger piece of memory, which has to become free.
+    // Copy the metadata, so that it does not keep the larger read buffer alive.
     head: Buffer.from(data.subarray(0, headBytes)),
     rest: { segment, batchAt, batchBytes, restAt: dataAt + headBytes },
   };

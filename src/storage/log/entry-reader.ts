@@ -5,7 +5,10 @@ import type { ClosedSegment } from './segment-files.ts';
 import { type BatchPlace, listBatches, readBatchAt } from './segment-reader.ts';
 import type { OpenedSegment } from './segments.ts';
 
-/** Reads entries of closed segments again. It remembers where the batches are, so it does not read what is before an entry. */
+/**
+ * Reads entries back from closed segments. It caches batch offsets, so that it can seek directly to
+ * an entry.
+ */
 export class EntryReader {
   readonly #checksum: typeof crc;
   readonly #places = new WeakMap<ClosedSegment, readonly BatchPlace[]>();
@@ -15,8 +18,8 @@ export class EntryReader {
   }
 
   /**
-   * Reads whole batches from the entry `from` on, until they have `bytes` of data or the segment ends. None: the segment is damaged
-   * there. Closes the file.
+   * Reads whole batches starting at entry `from`, until it has `bytes` of data or the segment ends,
+   * and then closes the file. The result is empty if the segment is corrupt at that point.
    */
   async read({ file, segment }: OpenedSegment, from: Index, bytes: number): Promise<Entry[]> {
     const entries: Entry[] = [];

@@ -5,15 +5,16 @@ import { createDurably, type Disk, type ReadableFile, type WritableFile } from '
 import { encodeBatch, segmentFormat, segmentHeaderBytes } from './segment.ts';
 import { scanSegment } from './segment-reader.ts';
 
-/** The indexes of the first and the last entry of a closed segment. They are its name. */
+/** The first and last index of a closed segment, which together form its name. */
 export interface ClosedSegment {
   readonly first: Index;
   readonly last: Index;
 }
 
 /**
- * Turns an open segment into a closed one: cuts the file after its last batch and renames it, durably. `segment` holds the
- * indexes of its entries. Also repairs a closed segment.
+ * Turns an open segment into a closed one: truncates the file to `usedBytes`, the end of its last
+ * batch, and durably renames it after the index range in `segment`. Also used to repair a closed
+ * segment.
  */
 export async function closeSegmentFile(
   disk: Disk,
@@ -35,8 +36,8 @@ export async function closeSegmentFile(
 }
 
 /**
- * Copies the entries of a segment that come before the entry `end` to a new file. `first` is the index of the segment's
- * first entry. When anything fails the new file is removed again.
+ * Copies a segment's entries before index `end` to a new file. `first` is the index of the
+ * segment's first entry. On any failure, the new file is removed.
  */
 export async function copySegmentUpTo(
   disk: Disk,

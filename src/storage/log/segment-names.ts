@@ -1,7 +1,10 @@
 import { parseFileName } from '../directory/file-names.ts';
 import type { ClosedSegment } from './segment-files.ts';
 
-/** An open segment. They continue the log in the order of their counters. */
+/**
+ * An open segment, which is a log file named `open-<counter>` that was still being written. Its
+ * entries follow those of the closed segments and of any open segment with a lower counter.
+ */
 export interface OpenSegment {
   readonly name: string;
   readonly counter: number;
@@ -12,7 +15,7 @@ export interface NamedSegment extends ClosedSegment {
   readonly name: string;
 }
 
-/** The closed segments among these files. */
+/** Returns the closed segments among these file names. */
 export function closedSegments(names: readonly string[]): NamedSegment[] {
   return names.flatMap((name) => {
     const parsed = parseFileName(name);
@@ -20,7 +23,7 @@ export function closedSegments(names: readonly string[]): NamedSegment[] {
   });
 }
 
-/** The open segments among these files, in their order. */
+/** Returns the open segments among these file names, in log order. */
 export function openSegments(names: readonly string[]): OpenSegment[] {
   return names
     .flatMap((name) => {

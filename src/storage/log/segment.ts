@@ -3,60 +3,66 @@ import type { Entry } from '../../raft/types.ts';
 import { crc } from '../disk/crc.ts';
 
 /**
- * A segment is a file with consecutive entries of the log, in batches. Integers are little-endian:
+ * A segment is a file of consecutive log entries, grouped into batches. Integers are little-endian:
  *
- *   u64 format     1; 0 in an open segment without entries
- *   batches, each
+ *   u64 format     1, or 0 in an open segment without entries
+ *   batches, each consisting of
  *     u32 crc      of the count and the entry headers
  *     u32 crc      of the data
  *     u64 count
  *     count x { u64 term, u8 type, 3 zero bytes, u32 data length }
- *     data         of all entries, without gaps
+ *     data         of all entries, concatenated
  *
- * Every length is a multiple of 8. An open segment has zeros behind its batches. A closed segment ends with its last batch,
- * and its name tells the indexes of its entries.
+ * Every length is a multiple of 8. In an open segment, the batches are followed by zeros. A closed
+ * segment ends with its last batch, and its name gives its index range.
  *
- * A batch is durable before the next batch is written. So when a whole batch follows a damaged one, the damaged batch was
- * durable once: it is not the leftover of a crash.
+ * Each batch is durable before the next is written. So if an intact batch follows a corrupt one,
+ * the corrupt batch was once durable and cannot be a torn write.
  */
 export const segmentFormat = 1;
 
-/** Length of the format word: where the first batch starts. */
+/**
+ * The length of the format version at the start of a segment, and thus the offset of the first
+ * batch.
+ */
 export const segmentHeaderBytes = 8;
 
-/** Length of the two checksums and the count. */
+/** The length of the fixed part of a batch header: two checksums and the number of entries. */
 export const batchHeaderBytes = 16;
 
-/** What each entry adds to the header of its batch. */
+/** The length that each entry adds to its batch's header. */
 export const entryHeaderBytes = 16;
 
-/** A batch header with a higher count is damaged. */
+/** A batch header that claims to have more entries than this is considered corrupt. */
 const batchEntriesLimit = 1 << 20;
 
-/** The position of a type is its number, in the log and in the messages between servers. */
+/**
+ * The entry types. A type's position in this array is its numeric code, both in the log and in peer
+ * messages.
+ */
 const entryTypes = [undefined, 'command', 'barrier', 'change'] as const;
 const typeNumbers = { command: 1, barrier: 2, change: 3 } as const;
 
-/** The length of an entry in a batch, with its header. */
+/** Returns the space that an entry takes in a batch, including its header. */
 export function entryBytes(entry: Entry): number {
   return entryHeaderBytes + entry.data.length;
 }
 
-/** The length of a batch, with its headers. */
+/** Returns the length of a batch, including its headers. */
 export function batchBytes(entries: readonly Entry[]): number {
   let size = batchHeaderBytes;
   for (const entry of entries) size += entryBytes(entry);
   return size;
 }
 
-/** The length of a batch's header, with the headers of its entries. */
+/** Returns the length of a batch's header, including the entry headers. */
 export function batchHeadersBytes(entries: readonly Entry[]): number {
   return batchHeaderBytes + entries.length * entryHeaderBytes;
 }
 
 /**
- * Writes the header of a batch to the start of `target` and returns its length. The data of the entries follows the header;
- * `dataCrc` is its checksum.
+ * Writes a batch header at the start of `target` and returns its length. `dataCrc` is the checksum
+ * of the entry data that follows the header.
  */
 export function encodeBatchHeader(
   entries: readonly Entry[],
@@ -79,7 +85,7 @@ export function encodeBatchHeader(
   return at;
 }
 
-/** Encodes a batch: header and data. */
+/** Encodes a complete batch, with header and data. */
 export function encodeBatch(entries: readonly Entry[]): Buffer {
   const bytes = Buffer.alloc(batchBytes(entries));
   let at = batchHeadersBytes(entries);
@@ -88,7 +94,7 @@ export function encodeBatch(entries: readonly Entry[]): Buffer {
   return bytes;
 }
 
-/** Encodes a closed segment with one batch. */
+/** Encodes a closed segment that contains a single batch. */
 export function encodeSegment(entries: readonly Entry[]): Buffer {
   const format = Buffer.alloc(segmentHeaderBytes);
   format.writeUInt32LE(segmentFormat, 0);
@@ -96,8 +102,8 @@ export function encodeSegment(entries: readonly Entry[]): Buffer {
 }
 
 /**
- * The number of entries in a batch, from its first 16 bytes. Undefined when these bytes are no batch header, or the headers
- * of so many entries do not fit into the rest of the file.
+ * Returns a batch's entry count, given its first 16 bytes. Returns undefined if they are not a
+ * valid batch header, or if that many entry headers would not fit in the rest of the file.
  */
 export function batchCount(bytes: Buffer, remainingBytes: number): number | undefined {
   const count = bytes.readUInt32LE(8);
@@ -106,8 +112,8 @@ export function batchCount(bytes: Buffer, remainingBytes: number): number | unde
 }
 
 /**
- * Whether a batch may start at `at`. Looks only at the count and the first entry, so that a search can skip most places
- * quickly. `bytes` must contain both.
+ * Returns whether a batch could start at `at`. Only the count and the first entry header are
+ * checked, so that a search can skip most offsets quickly. `bytes` must contain both.
  */
 export function mayStartBatch(bytes: Buffer, at: number, remainingBytes: number): boolean {
   const count = bytes.readUInt32LE(at + 8);
@@ -118,12 +124,12 @@ export function mayStartBatch(bytes: Buffer, at: number, remainingBytes: number)
   return type >= 1 && type < entryTypes.length && length % 8 === 0 && length < remainingBytes;
 }
 
-/** Whether the checksum of a batch header is correct. */
+/** Returns whether a batch header's checksum is valid. */
 export function headerMatches(header: Buffer): boolean {
   return crc(header.subarray(8)) === header.readUInt32LE(0);
 }
 
-/** The length of a batch's data, from its header. Check the header first. */
+/** Returns the length of a batch's data, given its header. Verify the header first. */
 export function batchDataBytes(header: Buffer): number {
   let size = 0;
   for (let at = batchHeaderBytes; at < header.length; at += entryHeaderBytes) {
@@ -132,17 +138,20 @@ export function batchDataBytes(header: Buffer): number {
   return size;
 }
 
-/** The length of the data of one entry, from the header of its batch. `at` counts from 0. */
+/**
+ * Returns the payload length of one entry, given its batch's header. `at` is the entry's zero-based
+ * position in the batch.
+ */
 export function dataBytesAt(header: Buffer, at: number): number {
   return header.readUInt32LE(batchHeaderBytes + at * entryHeaderBytes + 12);
 }
 
-/** Whether the checksum of a batch's data is correct. */
+/** Returns whether the checksum of a batch's data is valid. */
 export function dataMatches(header: Buffer, data: Buffer, checksum: typeof crc): boolean {
   return checksum(data) === header.readUInt32LE(4);
 }
 
-/** Whether these bytes are a batch with correct checksums. */
+/** Returns whether these bytes form a batch with valid checksums. */
 export function isWholeBatch(batch: Buffer, checksum: typeof crc): boolean {
   const count = batch.length < batchHeaderBytes ? undefined : batchCount(batch, batch.length);
   if (count === undefined) return false;
@@ -152,8 +161,8 @@ export function isWholeBatch(batch: Buffer, checksum: typeof crc): boolean {
 }
 
 /**
- * The entries of a batch whose checksums are correct. Their data points into `data`. Undefined when an entry has an unknown
- * type.
+ * Decodes the entries of a verified batch. Their payloads are views into `data`. Returns undefined
+ * if an entry has an unknown type.
  */
 export function decodeEntries(header: Buffer, data: Buffer, first: Index): Entry[] | undefined {
   const entries: Entry[] = [];

@@ -4,25 +4,28 @@ import { DiskFullError } from '../errors.ts';
 import { entryBytes } from './segment.ts';
 import { batchBytesLimit } from './segment-writer.ts';
 
-/** A write of Raft, or another step that must run between writes. */
+/** A Raft write, or another operation that must run between writes. */
 type Job = {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 } & ({ readonly write: Persist } | { readonly step: () => Promise<void> });
 
-/** Makes a write durable. `entries` are the entries to append: those of `write` and of the writes grouped with it. */
+/**
+ * Makes a write durable. `entries` holds the entries to append, from `write` and from the writes
+ * grouped with it.
+ */
 type MakeDurable = (write: Persist, entries: readonly Entry[]) => Promise<void>;
 
 /**
- * Puts the writes of a store in order: one is carried out at a time. The writes that arrive meanwhile wait, and are carried
- * out together if they only append entries (group commit).
+ * Serializes a store's writes, executing one at a time. Writes that arrive in the meantime are
+ * queued, and executed together if they only append entries (group commit).
  *
- * The first failure is final: the queue refuses every later job with the same error.
+ * The first failure is permanent: the queue rejects every later job with the same error.
  */
 export class WriteQueue {
   readonly #makeDurable: MakeDurable;
   readonly #queue: Job[] = [];
-  /** The jobs that are being carried out. */
+  /** The jobs currently being executed. */
   #group: readonly Job[] = [];
   #busy = false;
   #failure: unknown;
@@ -31,28 +34,31 @@ export class WriteQueue {
     this.#makeDurable = makeDurable;
   }
 
-  /** Resolves when the write is durable. */
+  /** Resolves once the write is durable. */
   persist(write: Persist): Promise<void> {
     return new Promise((resolve, reject) => this.#enqueue({ write, resolve, reject }));
   }
 
-  /** Runs `step` after the writes that were handed in before this call, and before all later writes. */
+  /** Runs `step` after all writes submitted before this call, and before all later ones. */
   between(step: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => this.#enqueue({ step, resolve, reject }));
   }
 
-  /** Refuses every job: the waiting ones, the later ones, and those that are being carried out, which may never end. */
+  /** Rejects all queued and future jobs, as well as those in progress, which may never complete. */
   fail(error: unknown): void {
     this.#failure ??= error;
     for (const { reject } of [...this.#group, ...this.#queue.splice(0)]) reject(error);
   }
 
-  /** Refuses later jobs only. */
+  /** Rejects future jobs only. */
   refuseLater(error: unknown): void {
     this.#failure ??= error;
   }
 
-  /** When `work` fails, refuses later jobs, unless the device is full or the failure is harmless. */
+  /**
+   * Awaits `work`, a disk operation that runs outside the queue. If it fails, the queue rejects all
+   * future jobs, unless the error only means that the device is full, or `isHarmless` returns true.
+   */
   async watch<Result>(work: Promise<Result>, isHarmless = (): boolean => false): Promise<Result> {
     try {
       return await work;
@@ -95,8 +101,9 @@ export class WriteQueue {
 }
 
 /**
- * How many jobs from the start of the queue are carried out together. A step is carried out alone. A write takes along the
- * writes behind it that only append entries, as long as all their entries fit into one batch.
+ * Returns how many jobs at the head of the queue can be executed together. A job that is not a Raft
+ * write (a `step`) always runs alone. A write is grouped with the append-only writes that follow
+ * it, as long as all their entries fit in one batch.
  */
 function groupLength(queue: readonly Job[]): number {
   let sizeBytes = 0;

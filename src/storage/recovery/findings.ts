@@ -2,36 +2,51 @@ import { basename } from 'node:path';
 import type { Logger } from '../../base/logger.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 
-/** Something in a data directory that recovery noticed and that the operator may want to know. */
+/**
+ * Something that recovery found in a data directory and that the operator may want to know about.
+ */
 export interface Finding {
   /**
-   * note: a usual leftover of a stop or a crash. warning: damage by which no acknowledged write is lost, or a write that
-   * a crash cut off. error: the server refuses to start.
+   * - `note`: a normal leftover from a shutdown or crash.
+   * - `warning`: corruption that loses no acknowledged write, or a write torn by a crash.
+   * - `error`: the server refuses to start.
    */
   readonly severity: 'note' | 'warning' | 'error';
   readonly path: string;
   readonly offset: number | undefined;
   readonly what: string;
-  /** For an error: what the operator can do. Otherwise: what the next start does. */
+  /** For an error, what the operator can do. Otherwise, what the next startup will do. */
   readonly nextStep: string;
-  /** The repairs that `autoRecovery` makes for an error. Absent when it cannot help. */
+  /**
+   * For an error, the repairs that the `--auto-recovery` option would make. Absent if that option
+   * cannot help.
+   */
   readonly remedy?: readonly Repair[];
 }
 
-/** A change to the data directory. When a crash interrupts a repair, the next scan finds the rest of the work. */
+/**
+ * A change to the data directory. If a crash interrupts a repair, the next scan finds the remaining
+ * work.
+ */
 export type Repair =
-  /** Removes a file without useful content: temporary, empty, or covered by a snapshot. */
+  /**
+   * Removes a file with no useful contents, because it is temporary, empty, or covered by a
+   * snapshot.
+   */
   | { readonly kind: 'remove'; readonly path: string }
   /** Renames a file to `corrupt-<time>-<name>`. */
   | { readonly kind: 'moveAside'; readonly path: string }
-  /** Cuts a segment after its last whole batch and names it after its entries. */
+  /** Truncates a segment after its last intact batch, and renames it to match its entries. */
   | {
       readonly kind: 'close';
       readonly path: string;
       readonly usedBytes: number;
       readonly segment: ClosedSegment;
     }
-  /** Copies a damaged segment to `corrupt-<time>-<name>`, then does the same as `close`. */
+  /**
+   * Saves a copy of a corrupt segment as `corrupt-<time>-<name>`. The original is then truncated
+   * after its last intact batch and renamed to match its entries.
+   */
   | {
       readonly kind: 'salvage';
       readonly path: string;
@@ -39,14 +54,20 @@ export type Repair =
       readonly segment: ClosedSegment;
     };
 
-/** The next step when only a copy of the file, or the other members, still have the data. */
+/**
+ * The advice shown to the operator for corruption that this server cannot repair, because the data
+ * only survives in a backup of the file or on the other members.
+ */
 export const rejoin =
   'Restore the file from a copy; or remove this server from the cluster, empty the directory and let it join again';
 
-/** The next step when `--auto-recovery` can cut the log, too. */
+/**
+ * The advice shown to the operator for corruption that `--auto-recovery` could get past by
+ * truncating the log.
+ */
 export const rejoinOrCut = `${rejoin}. With --auto-recovery the log is cut here, which may lose acknowledged writes`;
 
-/** Tells the operator what a start has found and repaired. */
+/** Logs what recovery found and repaired at startup. */
 export function logFinding(
   logger: Logger,
   { severity, path, offset, what, nextStep }: Finding,

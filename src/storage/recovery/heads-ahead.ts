@@ -5,12 +5,18 @@ import type { Disk } from '../disk/disk.ts';
 import type { NamedSegment } from '../log/segment-names.ts';
 import { type ReadEntry, readHeads } from './segment-heads.ts';
 
-/** Segments that are read at the same time. The log is not in the cache of the operating system, so each read waits for the disk. */
+/**
+ * The number of segments read concurrently at startup. The log is not in the kernel's page cache
+ * then, so every read has to wait for the disk.
+ */
 const atOnce = 8;
 
 type Read = Promise<readonly ReadEntry[] | undefined>;
 
-/** Reads the entries of many closed segments, as `readHeads` does. */
+/**
+ * Reads the entries of a series of closed segments with `readHeads`, which skips data that startup
+ * does not need. Several segments are read ahead concurrently.
+ */
 export class HeadsAhead {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -18,7 +24,7 @@ export class HeadsAhead {
   readonly #waiting: NamedSegment[];
   readonly #underWay: Read[] = [];
 
-  /** @param covered the checkpoint has this entry and all before it */
+  /** @param covered the last entry included in the checkpoint */
   constructor(disk: Disk, directory: string, covered: Index, segments: readonly NamedSegment[]) {
     this.#disk = disk;
     this.#directory = directory;
@@ -26,13 +32,16 @@ export class HeadsAhead {
     this.#waiting = [...segments];
   }
 
-  /** The entries of the next segment. Undefined: it has to be read completely to find out what is wrong with it. */
+  /**
+   * Resolves to the next segment's entries, or to undefined if something is wrong with it and it
+   * needs a full scan.
+   */
   next(): Read {
     while (this.#underWay.length < atOnce) {
       const segment = this.#waiting.shift();
       if (segment === undefined) break;
       const read = this.#read(segment);
-      // The caller of `next` gets the error.
+      // Avoid an unhandled rejection. The error surfaces in the caller of `next`.
       read.catch(() => {});
       this.#underWay.push(read);
     }

@@ -14,32 +14,40 @@ import { firstIndex, type Scan, scan } from './scan.ts';
 import type { SnapshotReport } from './scan-snapshots.ts';
 import type { SegmentReport } from './segment-scan.ts';
 
-/** What a data directory holds, and what is wrong with it. */
+/** Describes a data directory's contents and any problems with them. */
 export interface DirectoryReport {
   readonly directory: string;
-  /** The process that uses the directory. When there is one, the files may have changed while they were read. */
+  /**
+   * The process that is using the directory, if any. In that case, the files may have changed while
+   * they were being read.
+   */
   readonly inUseBy: string | undefined;
   readonly identity: Identity | undefined;
-  /** Undefined when the metadata is damaged. */
+  /** The current Raft term, or undefined if the files that store it are corrupt. */
   readonly term: Term | undefined;
   readonly votedFor: ServerId | undefined;
   readonly firstIndex: Index | undefined;
   readonly lastIndex: Index;
   readonly lastTerm: Term | undefined;
-  /** The newest configuration in the log or the snapshot, committed or not, and the index of its entry. */
+  /**
+   * The latest configuration in the log or snapshot, committed or not, and the index of its entry.
+   */
   readonly configuration: { readonly index: Index; readonly value: Configuration } | undefined;
-  /** Sorted by name. */
+  /** The log's segment files, sorted by name. */
   readonly segments: readonly SegmentReport[];
-  /** Newest first. */
+  /** The snapshots, newest first. */
   readonly snapshots: readonly SnapshotReport[];
-  /** The last entry of the checkpoint. Undefined: there is none, or it is damaged. */
+  /** The checkpoint's last entry, or undefined if the checkpoint is missing or corrupt. */
   readonly checkpoint: EntryName | undefined;
   readonly findings: readonly Finding[];
-  /** Whether a server starts with this directory without `--auto-recovery`. */
+  /** Whether a server can start on this directory without `--auto-recovery`. */
   readonly startable: boolean;
 }
 
-/** Reads and checks every file of a data directory, of dqlited or of C dqlite. Changes nothing. */
+/**
+ * Reads and verifies every file in a dqlited or C dqlite data directory, without modifying
+ * anything.
+ */
 export async function inspectDirectory(disk: Disk, directory: string): Promise<DirectoryReport> {
   const found = await scan({ disk, directory, trailingEntries: undefined, allSnapshots: true });
   const findings = [...found.findings];

@@ -3,21 +3,30 @@ import { type ReleasedEntry, released } from '../../raft/released-entry.ts';
 import type { Entry } from '../../raft/types.ts';
 import { type EntryPlace, partAt } from '../log/entry-place.ts';
 
-/** How much data of the log a start keeps. */
+/** Controls how much of the log's payload is kept in memory at startup. */
 export interface KeptData {
-  /** Of a long log only the newest entries keep their data: so a start needs no more memory than a server that runs. Undefined: all keep it. */
+  /**
+   * The maximum total size of the entry payloads kept in memory. If the log is larger, only the
+   * newest entries keep theirs, so that startup needs no more memory than normal operation. If
+   * undefined, all payloads are kept.
+   */
   readonly memoryBytes?: number | undefined;
-  /** The state machine can take parts of transactions whose pages stay in the log. */
+  /**
+   * Whether the state machine can apply the parts of a large transaction while their pages stay in
+   * the on-disk log.
+   */
   readonly pagesStay?: boolean | undefined;
 }
 
-/** The entries that a scan has read. */
+/** Collects the entries that a scan has read. */
 export class KeptEntries {
-  /** Entries with their data. */
+  /** The newest entries, with their payloads. */
   entries: Entry[] = [];
   /**
-   * The entries before them. Changes of the configuration are whole: a server needs them before it reads the log again. So are small entries
-   * between the parts of large transactions, as far as there is memory: who reads them again reads the pages of the parts, too.
+   * The entries that precede `entries`, mostly without payloads. Two kinds keep their payloads:
+   * - Configuration changes, because Raft needs them before it rereads anything from disk.
+   * - Small entries that lie between the entries of a large transaction, memory permitting.
+   *   Rereading them later would mean reading that transaction's pages as well.
    */
   older: (Entry | ReleasedEntry)[] = [];
   readonly #mostBytes: number;
@@ -39,7 +48,7 @@ export class KeptEntries {
     this.entries.push(entry);
     this.#bytes += entry.data.length;
     if (this.#bytes <= this.#mostBytes * 1.25) return;
-    // Now and then many at once, because removing the first entry of a long list takes time.
+    // Evict in bulk, because removing the first element of a long array is slow.
     let count = 0;
     for (let bytes = this.#bytes; bytes > this.#mostBytes; count++) {
       bytes -= this.entries[count]?.data.length ?? bytes;
@@ -47,7 +56,10 @@ export class KeptEntries {
     for (const entry of this.entries.splice(0, count)) this.#release(entry, false);
   }
 
-  /** Adds an entry whose data stays on the disk. Then all entries before it are `older`, too. */
+  /**
+   * Adds an entry whose payload stays on disk to `older`. Since `older` must precede `entries` in
+   * log order, everything in `entries` is moved to `older` first.
+   */
   addWithoutData(entry: Entry | ReleasedEntry): void {
     for (const before of this.entries.splice(0)) this.#release(before, this.#pagesStay);
     const isTaken = this.#pagesStay || entry.data !== undefined;
@@ -61,13 +73,16 @@ export class KeptEntries {
     this.#olderBytes = 0;
   }
 
-  /** @param mayKeep the data may stay in memory */
+  /**
+   * Moves an entry to `older`, normally dropping its payload.
+   * @param mayKeep whether the payload may stay in memory if there is room for it
+   */
   #release(entry: Entry, mayKeep: boolean): void {
     const { length } = entry.data;
     this.#bytes -= length;
     const keeps = mayKeep && !isPart(entry) && this.#olderBytes + length <= this.#mostBytes;
     if (keeps) this.#olderBytes += length;
-    // The data points into a larger piece of memory, which has to become free.
+    // Copy a payload that is kept, so that it does not keep the larger read buffer alive.
     const isWhole = keeps || entry.type === 'change';
     this.older.push(
       isWhole ? { ...entry, data: Buffer.from(entry.data) } : released(entry, isPart(entry)),

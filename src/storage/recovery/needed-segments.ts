@@ -5,29 +5,40 @@ import { closedSegmentName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 
-/** A start reads no more of the log before the checkpoint: 16 MiB. Reading more would take longer than everything else. */
+/**
+ * The maximum amount of log before the checkpoint that is read at startup. Reading more would
+ * dominate the startup time.
+ */
 const mostBytesBefore = 16 * 1024 * 1024;
 
 /**
- * How much of the log before the checkpoint a start reads, for followers that are a little behind. Those that lack more get the databases.
- * @param wanted the limit for a server that runs
+ * Returns how many bytes of the log before the checkpoint to read at startup. These entries are
+ * only needed to serve slightly lagging followers, so a server without peers reads none. Followers
+ * that are further behind are sent a snapshot.
+ * @param wanted the number of such bytes that a running server retains
  */
 export function bytesBefore({ configuration }: SnapshotMeta, wanted = mostBytesBefore): number {
   const isAlone = configuration.servers.length === 1;
   return isAlone ? 0 : Math.min(wanted, mostBytesBefore);
 }
 
-/** What a start from a checkpoint needs of the log: what is behind the checkpoint, and a part of what is before it. */
+/**
+ * The part of the log needed to start from a checkpoint: everything after the checkpoint, and some
+ * of what precedes it.
+ */
 export interface NeededLog {
-  /** The last entry of the checkpoint. */
+  /** The checkpoint's last entry. */
   readonly checkpoint: Index;
   /** Entries before this one are not needed. */
   readonly keepFrom: number;
-  /** Of the segments that end before the checkpoint, no more bytes are needed. */
+  /** The maximum total size of the needed segments that end before the checkpoint. */
   readonly keepBytes: number;
 }
 
-/** The first entry that a start has to read. `run` are the closed segments of the log, without gaps. */
+/**
+ * Returns the index of the first entry that must be read at startup, or 0 if all must be. `run`
+ * lists the log's closed segments, in order and without gaps.
+ */
 export async function firstNeeded(
   disk: Disk,
   directory: string,

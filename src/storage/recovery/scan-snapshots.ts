@@ -8,15 +8,15 @@ import { decodeSnapshotMeta, snapshotMetaBytesLimit } from '../snapshot/snapshot
 import { SnapshotReader } from '../snapshot/snapshot-reader.ts';
 import type { Finding, Repair } from './findings.ts';
 
-/** A snapshot that has both files, description and data. Either may be damaged. */
+/** A snapshot whose metadata and data files both exist. Either may be corrupt. */
 export interface SnapshotReport {
   readonly id: SnapshotId;
   readonly path: string;
   readonly meta: SnapshotMeta | undefined;
-  /** Length of the data file. */
+  /** The length of the data file. */
   readonly fileBytes: number;
   readonly compressed: boolean | undefined;
-  /** Length of the content; undefined when it was not read. */
+  /** The uncompressed length, or undefined if the data was not read. */
   readonly contentBytes: number | undefined;
   readonly damage: SnapshotDamage | undefined;
 }
@@ -28,17 +28,17 @@ interface SnapshotDamage {
 }
 
 export interface SnapshotScan {
-  /** Newest first. */
+  /** The snapshots that were found, newest first. */
   readonly snapshots: readonly SnapshotReport[];
-  /** The newest undamaged snapshot. */
+  /** The newest intact snapshot. */
   readonly chosen: (SnapshotReport & { readonly meta: SnapshotMeta }) | undefined;
-  /** The damaged snapshots that are newer than the chosen one. */
+  /** The corrupt snapshots that are newer than the chosen one. */
   readonly damaged: readonly SnapshotReport[];
   readonly findings: readonly Finding[];
   readonly repairs: readonly Repair[];
 }
 
-/** Which snapshots are read to the end. Of the others only the beginning is checked. */
+/** Which snapshots to verify in full. For the others, only the header is checked. */
 export type SnapshotsToCheck = 'all' | 'until undamaged' | 'none';
 
 /** Checks the snapshots, newest first. */
@@ -69,7 +69,10 @@ export async function scanSnapshots(
   return { snapshots, chosen, damaged, findings, repairs };
 }
 
-/** The snapshots that have both files, newest first. Reports the others. */
+/**
+ * Returns the snapshots that have both a data file and a metadata file, newest first. A file whose
+ * counterpart is missing is reported in `findings` and scheduled for cleanup in `repairs`.
+ */
 function completeSnapshots(
   directory: string,
   names: readonly string[],
@@ -119,7 +122,7 @@ function setEmptyAside(path: string, findings: Finding[], repairs: Repair[]): vo
   repairs.push({ kind: 'moveAside', path }, { kind: 'moveAside', path: `${path}.meta` });
 }
 
-/** Reports a damaged snapshot that is not needed, because a newer one is undamaged. */
+/** Reports a corrupt snapshot that is not needed because a newer one is intact. */
 function setDamagedAside(report: SnapshotReport, findings: Finding[], repairs: Repair[]): void {
   const { path, damage } = report;
   findings.push({
@@ -132,7 +135,7 @@ function setDamagedAside(report: SnapshotReport, findings: Finding[], repairs: R
   repairs.push({ kind: 'moveAside', path }, { kind: 'moveAside', path: `${path}.meta` });
 }
 
-/** Checks one snapshot: `thoroughly` reads all of its data. */
+/** Checks one snapshot. If `thoroughly` is set, all of its data is verified. */
 export async function examineSnapshot(
   disk: Disk,
   directory: string,

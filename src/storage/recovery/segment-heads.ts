@@ -18,43 +18,55 @@ import {
   segmentHeaderBytes,
 } from '../log/segment.ts';
 
-/** Read first of each batch. It has the head of a part with up to a thousand pages. */
+/**
+ * The number of bytes to read at the start of each batch of log entries. If the batch holds one
+ * part of a large transaction, this is enough for that part's metadata, including up to a thousand
+ * page numbers.
+ */
 const firstBytes = 8192;
 
-/** Shorter batches are read together with those behind them: a read for each of them would take longer. */
+/**
+ * Batches below this size are read together with those that follow, which is faster than one read
+ * each.
+ */
 const shortBatchBytes = 128 * 1024;
 
-/** The most bytes that are read for short batches at once. */
+/** The maximum size of a read that spans short batches. */
 const longestReadBytes = 1024 * 1024;
 
-/** A closed segment on the disk. */
+/** A closed segment opened for reading. */
 interface SegmentFile {
   readonly segment: { readonly path: string };
   readonly file: ReadableFile;
   readonly checksum: (bytes: Uint8Array) => number;
 }
 
-/** An entry with its data, or without it: then `place` is undefined. */
+/**
+ * An entry read from a segment. If `place` is set, the entry has its payload, and `place` is its
+ * location in the file. If `place` is undefined, the payload was normally skipped.
+ */
 export type ReadEntry =
   | { readonly entry: Entry; readonly place: EntryPlace }
   | { readonly entry: Entry | ReleasedEntry; readonly place: undefined };
 
-/** The beginning of a batch. */
+/** The first bytes of a batch. */
 interface BatchStart {
   readonly from: SegmentFile;
   readonly offset: number;
-  /** The index of its first entry. */
+  /** The index of the batch's first entry. */
   readonly first: Index;
-  /** The headers of the batch and its entries, with correct checksums. */
+  /** The batch and entry headers, already verified. */
   readonly header: Buffer;
-  /** Some of the data behind them. */
+  /** A prefix of the data that follows the headers. */
   readonly data: Buffer;
   readonly sizeBytes: number;
 }
 
 /**
- * Reads a closed segment, but neither the pages of large transactions nor the data of entries up to `covered`, which a checkpoint has. Changes of the
- * configuration are always whole. Undefined: something is wrong with the segment.
+ * Reads the entries of a closed segment, skipping data that startup does not need: the pages of
+ * large transactions, and the payloads of entries up to index `covered`, which the checkpoint
+ * already includes. Configuration changes are always read in full. Returns undefined if anything is
+ * wrong with the segment.
  */
 export async function readHeads(
   from: SegmentFile,
@@ -62,13 +74,16 @@ export async function readHeads(
   covered: Index,
 ): Promise<readonly ReadEntry[] | undefined> {
   const { file } = from;
-  /** The bytes of the segment from `offset` on, as far as they are read already. */
+  /** The bytes from `offset` onward that have already been read. */
   let ahead = await readFrom(file, 0, firstBytes);
   if (ahead.length < segmentHeaderBytes || ahead.readBigUInt64LE() !== BigInt(segmentFormat)) {
     return undefined;
   }
   const entries: ReadEntry[] = [];
-  /** The size of the short batches since the last long one. The more of them there were, the more are probably to come. */
+  /**
+   * The total size of the short batches since the last long one. It sets the read-ahead size,
+   * because a long run of short batches is likely to continue.
+   */
   let shortBytes = 0;
   ahead = ahead.subarray(segmentHeaderBytes);
   for (let offset = segmentHeaderBytes; offset < file.sizeBytes; ) {
@@ -95,21 +110,27 @@ export async function readHeads(
   return entries;
 }
 
-/** Reads into new memory, because entries point into it. Returns fewer bytes at the end of the file. */
+/**
+ * Reads into a new buffer, because entries will reference it. The read is only short at the end of
+ * the file.
+ */
 async function readFrom(file: ReadableFile, offset: number, length: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafeSlow(Math.min(length, file.sizeBytes - offset));
   return bytes.subarray(0, await file.read(bytes, offset));
 }
 
-/** The length of the headers with which a batch begins. @param leftBytes the rest of the file */
+/**
+ * Returns the length of the headers at the start of a batch.
+ * @param leftBytes the number of bytes left in the file
+ */
 function headerBytesOf(bytes: Buffer, leftBytes: number): number | undefined {
   const count = bytes.length < batchHeaderBytes ? undefined : batchCount(bytes, leftBytes);
   return count && batchHeaderBytes + count * entryHeaderBytes;
 }
 
-/** An entry without its data, unless a start needs it. */
+/** Strips an entry's payload, unless it is needed at startup. */
 function withoutData(entry: Entry, place: EntryPlace): Entry | ReleasedEntry {
-  // The data points into a larger piece of memory, which has to become free.
+  // Copy the payload, so that it does not keep the larger read buffer alive.
   if (entry.type === 'change') return { ...entry, data: Buffer.from(entry.data) };
   return released(entry, isPart(entry), partAt(entry, place));
 }
@@ -128,7 +149,11 @@ function startOf(
   return { from, offset, first, header, data: bytes.subarray(headerBytes), sizeBytes };
 }
 
-/** The entries of a batch that the checkpoint covers. */
+/**
+ * If all of a batch's entries are at or before index `covered`, and so are included in the
+ * checkpoint, returns them without their payloads. Returns undefined otherwise, or if one of them
+ * is a configuration change, which must be read in full.
+ */
 function coveredIn(
   { data, first, header }: BatchStart,
   covered: Index,
@@ -139,7 +164,8 @@ function coveredIn(
   if (entries.some(({ type }) => type === 'change')) return undefined;
   return entries.map(({ index, term }, at): ReadEntry => {
     const sizeBytes = dataBytesAt(header, at);
-    // The data was not read, so the entry may be a part.
+    // The payload was not read, so the entry's format is unknown. To be safe, set `isExtension`,
+    // which marks it as an entry that some servers may be unable to decode.
     return {
       entry: { index, term, data: undefined, sizeBytes, isExtension: true },
       place: undefined,
@@ -147,7 +173,10 @@ function coveredIn(
   });
 }
 
-/** The only entry of a batch, if it is a part of a transaction. */
+/**
+ * If the batch's only entry is one part of a large transaction, returns that entry with its
+ * metadata but without its pages. Returns undefined for any other batch.
+ */
 function partIn({
   data,
   first,
@@ -168,7 +197,7 @@ function partIn({
   return [{ entry: { ...released(entry, true, part), sizeBytes: dataBytes }, place: undefined }];
 }
 
-/** All entries of a batch. Checks their data. */
+/** Verifies a batch's data and returns all of its entries. */
 function wholeIn(
   { first, from, header, offset, sizeBytes }: BatchStart,
   bytes: Buffer,

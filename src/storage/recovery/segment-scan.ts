@@ -7,11 +7,14 @@ import type { SegmentEnd } from '../log/segment-reader.ts';
 import type { Finding, Repair } from './findings.ts';
 import type { KeptData, KeptEntries } from './kept-entries.ts';
 
-/** The content of one segment. */
+/** Describes the contents of one segment. */
 export interface SegmentReport {
   readonly name: string;
   readonly kind: 'closed' | 'open';
-  /** The indexes of its readable entries. Undefined when it has none, or their indexes are unknown. */
+  /**
+   * The index range of the readable entries, or undefined if there are none or their indexes are
+   * unknown.
+   */
   readonly entries: ClosedSegment | undefined;
   readonly batches: number;
   readonly usedBytes: number;
@@ -21,18 +24,24 @@ export interface SegmentReport {
 
 export interface LogScanResult {
   readonly segments: readonly SegmentReport[];
-  /** The segments of the log after the repairs, oldest first. All of them are closed then. */
+  /**
+   * The segments that will make up the log after the repairs, oldest first. The repairs close any
+   * open segments, so all of them are listed as closed.
+   */
   readonly closed: readonly ClosedSegment[];
   /** The index of the next entry. */
   readonly next: Index;
-  /** The term of the last entry; undefined when the log is empty. */
+  /** The term of the last entry, or undefined if the log is empty. */
   readonly lastTerm: Term | undefined;
-  /** The highest term of an entry. */
+  /** The highest term of any entry. */
   readonly highestTerm: Term;
   readonly kept: KeptEntries;
-  /** The newest entry that changes the cluster's configuration. */
+  /** The latest configuration entry. */
   readonly lastChange: Entry | undefined;
-  /** The terms that the log has for the last entries of snapshot and checkpoint. Undefined: it does not hold the entry. */
+  /**
+   * The term of the log entry at the snapshot's last index, and of the one at the checkpoint's last
+   * index. Each is undefined if the log does not contain that entry.
+   */
   readonly termAtSnapshot: Term | undefined;
   readonly termAtCheckpoint: Term | undefined;
   readonly findings: readonly Finding[];
@@ -43,11 +52,14 @@ export interface LogScanOptions extends KeptData {
   readonly disk: Disk;
   readonly directory: string;
   readonly names: readonly string[];
-  /** The last entry of the snapshot that the next start loads. */
+  /** The last entry of the snapshot that the next startup will load. */
   readonly snapshot: EntryName | undefined;
-  /** With a checkpoint only a part of the log is read: see needed-segments.ts. */
+  /**
+   * The last entry included in the checkpoint, if the server is starting from one. In that case,
+   * only the part of the log that is still needed is read (see needed-segments.ts).
+   */
   readonly checkpoint?: EntryName | undefined;
   readonly keepBytes?: number | undefined;
-  /** The result includes the entries from this index on. Infinity: no entries. */
+  /** The first index to include in the result. Infinity includes no entries. */
   readonly keepFrom: number;
 }

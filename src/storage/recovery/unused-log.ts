@@ -3,7 +3,10 @@ import { parseFileName } from '../directory/file-names.ts';
 import type { Disk } from '../disk/disk.ts';
 import { scan } from './scan.ts';
 
-/** Whether a data directory holds databases, or damage that hides whether it does. */
+/**
+ * Returns true if a data directory holds any database contents, that is, a snapshot or a log entry
+ * with a transaction. Also returns true if the directory is too corrupt to tell.
+ */
 export async function holdsWrites(disk: Disk, directory: string): Promise<boolean> {
   const options = { disk, directory, trailingEntries: 0, allSnapshots: true };
   const { findings, log, snapshots } = await scan(options);
@@ -14,7 +17,7 @@ export async function holdsWrites(disk: Disk, directory: string): Promise<boolea
   );
 }
 
-/** The order in which `removeLog` removes the kinds of files. */
+/** The order in which `removeLog` removes each kind of file. */
 const kindsInOrder = [
   ['checkpoint', 'snapshotMeta', 'open'],
   ['snapshot', 'closed'],
@@ -22,8 +25,8 @@ const kindsInOrder = [
 ];
 
 /**
- * Removes snapshots, log, term and vote. The newest segment goes first, and term and vote go last: after a crash the directory holds the
- * beginning of the same log, and this function can go on.
+ * Removes the snapshots, log, term and vote. The newest segment goes first and the term and vote go
+ * last, so a crash leaves a prefix of the same log and the call can be retried.
  */
 export async function removeLog(disk: Disk, directory: string): Promise<void> {
   const names = [...(await disk.list(directory))].sort().reverse();

@@ -3,10 +3,13 @@ import type { OpenSegment } from '../log/segment-names.ts';
 import { isUnwritten } from '../log/segment-reader.ts';
 import type { LogScanOptions, SegmentReport } from './segment-scan.ts';
 
-/** Open segments that hold only zeros, by their names. */
+/** The open segments that contain only zeros, keyed by name. */
 export type Unwritten = ReadonlyMap<string, SegmentReport>;
 
-/** Reads all open segments at the same time, each up to its first byte that is not zero. */
+/**
+ * Finds the open segments that contain only zeros. They are read concurrently, each only up to its
+ * first nonzero byte.
+ */
 export async function findUnwritten(
   { directory, disk }: LogScanOptions,
   open: readonly OpenSegment[],

@@ -1,29 +1,37 @@
 import type { SnapshotId } from '../directory/file-names.ts';
 import type { ClosedSegment } from '../log/segment-files.ts';
 
-/** A page in a checkpoint. Whoever finds a page with this checksum has the right one. */
+/**
+ * Identifies a page in a checkpoint. If the page is corrupt, any copy whose checksum equals
+ * `checksum` can be used to repair it.
+ */
 export interface StoredPage {
-  /** One character for each byte. */
+  /** The database name, decoded as Latin-1. */
   readonly database: string;
   readonly number: number;
   readonly checksum: number;
 }
 
-/** A place on the disk that does not hold what was written there. */
+/** A location on disk that no longer holds what was written there. */
 export type Damage = {
   readonly path: string;
   readonly offset: number | undefined;
   readonly what: string;
 } & (
   | { readonly kind: 'page'; readonly page: StoredPage }
-  /** The part of a checkpoint that says where its pages are. */
+  /**
+   * Corruption in the checkpoint's own metadata (its page tables, directory or root record) rather
+   * than in a database page.
+   */
   | { readonly kind: 'checkpoint' }
   | { readonly kind: 'snapshot'; readonly id: SnapshotId }
   | { readonly kind: 'segment'; readonly segment: ClosedSegment }
 );
 
 /**
- * What a running server has done about a damage. `mended`: the disk holds the right content again. `unneeded`: the server does not
- * need this place any more. `replacing`: a new snapshot takes its place, and is written now.
+ * How a running server has dealt with corruption:
+ * - `mended`: the disk holds the correct contents again.
+ * - `unneeded`: the server no longer needs this data.
+ * - `replacing`: a new snapshot is being written to replace it.
  */
 export type Repaired = 'mended' | 'unneeded' | 'replacing';

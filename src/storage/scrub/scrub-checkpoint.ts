@@ -12,18 +12,20 @@ import type { Disk, ReadableFile } from '../disk/disk.ts';
 import { StorageError } from '../errors.ts';
 import type { Damage, StoredPage } from './damage.ts';
 
-/** Read at once: 1 MiB. */
+/** The number of blocks per read (1 MiB). */
 const blocksAtOnce = 256;
 
-/** A checkpoint that is open for reading, and its newest generation. */
+/** A checkpoint file opened for reading, and the metadata of the latest checkpoint in it. */
 interface Opened {
   readonly file: ReadableFile;
   readonly generation: Generation;
 }
 
 /**
- * Finds what is damaged in a checkpoint, while a server writes to it. The server overwrites blocks that its newest generation does not
- * need. So a wrong block is damaged only if the generation that names it is still the newest one after the block was read.
+ * Scans the checkpoint file for corruption while a server may be writing new checkpoints to it. The
+ * server reuses blocks that its latest checkpoint does not need. A checksum mismatch therefore only
+ * counts as corruption if the checkpoint being scanned is still the latest one after the block has
+ * been read.
  */
 export class CheckpointScrub {
   readonly #disk: Disk;
@@ -36,7 +38,7 @@ export class CheckpointScrub {
     this.#checksum = disk.crc ?? crc;
   }
 
-  /** Reads the checkpoint to its end. */
+  /** Scans the entire checkpoint. */
   async *damages(): AsyncGenerator<Damage> {
     for (let next: number | undefined = rootBlocks; next !== undefined; ) {
       const opened: Opened | StorageError = await this.#open();
@@ -54,7 +56,10 @@ export class CheckpointScrub {
     }
   }
 
-  /** Returns an error if the newest generation cannot be read. */
+  /**
+   * Opens the file and loads the metadata of its latest checkpoint. If that is corrupt, the error
+   * is returned rather than thrown.
+   */
   async #open(): Promise<Opened | StorageError> {
     for (;;) {
       const before = await this.#newest();
@@ -70,7 +75,10 @@ export class CheckpointScrub {
     }
   }
 
-  /** The number of the newest generation at present. Undefined: no root record is whole. */
+  /**
+   * Returns the sequence number of the latest checkpoint in the file, or undefined if none of the
+   * file's root records is intact.
+   */
   async #newest(): Promise<number | undefined> {
     const file = await this.#disk.openForReading(this.#path);
     try {
@@ -82,7 +90,10 @@ export class CheckpointScrub {
     }
   }
 
-  /** One whole copy of the root record is enough for a start. But the damage may grow. */
+  /**
+   * Reports if any of the redundant copies of the checkpoint's root record is corrupt. A single
+   * intact copy is enough for the server to start, but the remaining copies may go bad as well.
+   */
   async *#rootDamage({ file, generation }: Opened): AsyncGenerator<Damage> {
     const from = { path: this.#path, file, checksum: this.#checksum };
     if (await isWholeRoot(from, generation.number)) return;
@@ -91,7 +102,11 @@ export class CheckpointScrub {
     yield { kind: 'checkpoint', path: this.#path, offset, what: 'a root record is damaged' };
   }
 
-  /** Reads the pages from the block `start` on. Returns where to go on with a newer generation. Undefined: all pages were read. */
+  /**
+   * Verifies the pages from block `start` onward. If the server writes a newer checkpoint during
+   * the scan, returns the block at which to resume after reopening the file. Returns undefined once
+   * all pages have been verified.
+   */
   async *#pageDamages(
     { file, generation }: Opened,
     start: number,
@@ -126,10 +141,14 @@ export class CheckpointScrub {
   }
 }
 
-/** Tells which page lies in a block. */
+/** Maps blocks to the pages that they hold. */
 class PagesByBlock {
   readonly #databases: readonly StoredDatabase[];
-  /** For each block the position of its database in the list, plus 1, and the number of its page. 0: it has no page. */
+  /**
+   * Two arrays indexed by block number. `#owners` gives the database that the block belongs to, as
+   * a one-based index into `#databases`, or 0 if the block holds no page. `#numbers` gives the page
+   * number.
+   */
   readonly #owners: Uint32Array;
   readonly #numbers: Uint32Array;
 
@@ -151,7 +170,7 @@ class PagesByBlock {
     }
   }
 
-  /** Behind the last block with a page. */
+  /** One past the last block that holds a page. */
   get end(): number {
     return this.#owners.length;
   }

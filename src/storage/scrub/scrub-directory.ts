@@ -13,13 +13,15 @@ import type { Damage } from './damage.ts';
 import { CheckpointScrub } from './scrub-checkpoint.ts';
 
 /**
- * Reads the checkpoint, the snapshots and the closed segments in the data directory of a running server, and finds what is damaged.
- * Changes nothing. Files that the server removes meanwhile are left out.
+ * Scans the checkpoint, snapshots and closed segments of a running server for corruption, without
+ * modifying anything. Files that the server removes in the meantime are skipped.
  */
 export async function* scrubDirectory(disk: Disk, directory: string): AsyncGenerator<Damage> {
   const names = new Set(await disk.list(directory));
   const files = [...names].map((name) => ({ name, file: parseFileName(name) }));
-  // The repairs are made in this order. New snapshots come from the checkpoint, and only with an undamaged snapshot a segment is not needed.
+  // Scan the files in the order in which they must be repaired. The checkpoint comes first, because
+  // new snapshots are built from it. Log segments come last, because a corrupt segment can only be
+  // discarded once an intact snapshot covers its entries.
   if (names.has(checkpointName)) {
     yield* unlessRemoved(new CheckpointScrub(disk, join(directory, checkpointName)).damages());
   }

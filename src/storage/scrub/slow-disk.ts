@@ -4,17 +4,21 @@ import { SerialQueue } from '../../base/serial-queue.ts';
 import { blockBytes, type ReadableFile } from '../disk/disk.ts';
 import { NodeDisk } from '../disk/node-disk.ts';
 
-/** Read at once: 1 MiB. */
+/** The size of each read. */
 const pieceBytes = 1024 * 1024;
 
-/** Waits after each read, so that others can use the disk. `tookMs` is the time of the read. */
+/**
+ * Pauses after each read to leave disk bandwidth for other work. `tookMs` is the duration of the
+ * read.
+ */
 export type Pause = (readBytes: number, tookMs: number) => Promise<void>;
 
 /**
- * A disk for reading whole directories beside a server. It reads from the device, not from the cache of the operating system. Only so
- * it sees what the device has lost, and the cache keeps what others need.
+ * A throttled disk for scanning whole directories alongside a running server. It bypasses the page
+ * cache, because cached data would mask corruption on the device. This also avoids evicting data
+ * that the server needs.
  *
- * Blocks that the device cannot read count as zeros: then their checksums are wrong.
+ * Unreadable blocks are returned as zeros, so that their checksums fail.
  */
 export class SlowDisk extends NodeDisk {
   readonly #pause: Pause;
@@ -24,7 +28,10 @@ export class SlowDisk extends NodeDisk {
     this.#pause = pause;
   }
 
-  /** What was read once comes from memory, so a file shows later changes only when it is opened again. */
+  /**
+   * Opens a file for throttled reading. The last chunk read is cached, so the caller must reopen
+   * the file to be sure of seeing later changes to it.
+   */
   override async openForReading(path: string): Promise<ReadableFile> {
     const piece = alignedBytes(pieceBytes);
     const file = await openPastCache(path, piece);
@@ -50,7 +57,7 @@ export class SlowDisk extends NodeDisk {
       }
       return filled;
     };
-    // There is one piece of memory for all reads.
+    // Serialize the reads, because they share one buffer.
     const reads = new SerialQueue();
     const read = (target: Uint8Array, offset: number): Promise<number> =>
       reads.run(() => readChunk(target, offset));
@@ -61,14 +68,20 @@ export class SlowDisk extends NodeDisk {
   }
 }
 
-/** Direct I/O needs aligned memory, as WebAssembly has it. */
+/**
+ * Allocates the aligned memory that direct I/O requires. WebAssembly memory is used because it is
+ * page-aligned.
+ */
 function alignedBytes(length: number): Uint8Array {
   return new Uint8Array(
     new WebAssembly.Memory({ initial: length / 65_536, maximum: length / 65_536 }).buffer,
   );
 }
 
-/** Not every file system has direct I/O, and some say so only when they read. */
+/**
+ * Opens a file for direct I/O if possible. Not every file system supports it, and some only report
+ * that on the first read.
+ */
 async function openPastCache(path: string, probe: Uint8Array): Promise<FileHandle> {
   let file: FileHandle | undefined;
   try {
@@ -83,7 +96,7 @@ async function openPastCache(path: string, probe: Uint8Array): Promise<FileHandl
   }
 }
 
-/** Returns the number of bytes, which is smaller at the end of the file. */
+/** Returns the number of bytes read, which is only short at the end of the file. */
 async function readPiece(file: FileHandle, piece: Uint8Array, offset: number): Promise<number> {
   let read = 0;
   let atOnce = piece.length;

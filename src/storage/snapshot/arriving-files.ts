@@ -11,17 +11,20 @@ import { SnapshotPages } from './snapshot-pages.ts';
 type ArrivingFunction = Exclude<ArrivingContent, AsyncIterable<Uint8Array>>;
 
 /**
- * The file of a snapshot that arrives, and what an interrupted transfer has left. The next transfer looks there for pages, also after
- * a restart of the server.
+ * Manages the file of an incoming snapshot, and the partial file left by an interrupted transfer.
+ * The next transfer reuses pages from the partial file, even after a restart.
  */
 export class ArrivingFiles {
   readonly #disk: Disk;
   readonly #arriving: string;
   readonly #leftover: string;
   #busy = false;
-  /** There may be files of an interrupted transfer. */
+  /** Whether files from an interrupted transfer may exist. */
   #hasLeftover = true;
-  /** They are being removed: a new file must not have their names meanwhile. */
+  /**
+   * The removal of the files from an interrupted transfer, while it is in progress. A new transfer
+   * uses the same file names, so it must wait for this first.
+   */
   #removing: Promise<void> = Promise.resolve();
 
   constructor(disk: Disk, directory: string) {
@@ -30,14 +33,18 @@ export class ArrivingFiles {
     this.#leftover = join(directory, leftoverName);
   }
 
-  /** `names`: the files of the directory. */
+  /** Checks the directory listing `names` for files left by an interrupted transfer. */
   found(names: readonly string[]): void {
     this.#hasLeftover = names.includes(arrivingName) || names.includes(leftoverName);
   }
 
   /**
-   * Lets `store` write the content of a snapshot. When it fails, what has arrived stays for the next attempt. `content` gets the pages
-   * of the checkpoint, or else of the newest snapshot, and those of an interrupted transfer.
+   * Receives a snapshot. `content` produces its bytes, and `store` writes them to disk. On failure,
+   * the data received so far is kept for the next attempt.
+   *
+   * To avoid downloading pages that this server already has, `content` is given access to the pages
+   * in the local checkpoint (or in the latest snapshot, if there is no checkpoint) and in the file
+   * left by an interrupted transfer.
    */
   async receive<Result>(
     content: ArrivingFunction,
@@ -50,7 +57,9 @@ export class ArrivingFiles {
     const newest = reader === undefined ? snapshot : checkpointPages(reader);
     const own = newest === undefined ? [] : [newest];
     try {
-      // Two leaders may send a snapshot for a moment.
+      // Two leaders may briefly be sending snapshots at the same time, but only one transfer can
+      // write to the file that is kept for resuming. If that file is in use, receive this snapshot
+      // into an ordinary temporary file.
       if (this.#busy) return await store(content(own));
       return await this.#resume((leftover) =>
         store(content([...own, ...leftover]), this.#arriving),
@@ -83,13 +92,18 @@ export class ArrivingFiles {
     }
   }
 
-  /** Removes what an interrupted transfer has left: this server does not need it any more, or the log needs the space. */
+  /**
+   * Removes the files left by an interrupted transfer, either because they are no longer needed or
+   * because the log needs the space.
+   */
   async drop(): Promise<void> {
     if (!this.#busy && this.#hasLeftover) this.#removing = this.#remove();
     await this.#removing;
   }
 
-  /** Of two interrupted transfers, the one that came further is of more use. */
+  /**
+   * If two interrupted transfers have each left a file, keeps the longer one and removes the other.
+   */
   async #keepLonger(): Promise<void> {
     const [arriving, leftover] = [
       await this.#size(this.#arriving),
@@ -100,7 +114,7 @@ export class ArrivingFiles {
     else await this.#disk.remove(this.#arriving);
   }
 
-  /** Undefined: there is no such file. */
+  /** Returns a file's size, or undefined if it does not exist. */
   async #size(path: string): Promise<number | undefined> {
     const file = await this.#disk.openForReading(path).catch(() => undefined);
     await file?.close();
@@ -110,7 +124,7 @@ export class ArrivingFiles {
   async #remove(): Promise<void> {
     this.#hasLeftover = false;
     for (const path of [this.#arriving, this.#leftover]) {
-      // Usually one of them does not exist.
+      // Ignore errors, since usually one of the two files does not exist.
       await this.#disk.remove(path).catch(() => {});
     }
   }

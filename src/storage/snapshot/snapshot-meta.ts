@@ -6,22 +6,22 @@ import type { SnapshotId } from '../directory/file-names.ts';
 import { crc } from '../disk/crc.ts';
 
 /**
- * The description of a snapshot, beside its data; term and index are in the name of the file:
+ * The layout of a snapshot's metadata file. The term and index are in the file name.
  *
  *   u64 format               1
- *   u64 crc                  of everything behind it, in the low 32 bits
+ *   u64 crc                  of everything that follows, in the low 32 bits
  *   u64 configuration index
  *   u64 length
- *   configuration            as in an entry of type change
+ *   configuration            encoded as in a `change` entry
  */
 const headerBytes = 32;
 const checkedFrom = 16;
 const lengthLimit = 1024 * 1024;
 
-/** Longest description there can be: nothing longer is read. */
+/** The maximum size of a metadata file. Larger files are not read. */
 export const snapshotMetaBytesLimit = headerBytes + lengthLimit;
 
-/** The bytes of a `.meta` file. */
+/** Encodes a `.meta` file. */
 export function encodeSnapshotMeta(meta: SnapshotMeta): Buffer {
   const configuration = encodeConfiguration(meta.configuration);
   const bytes = Buffer.alloc(headerBytes + configuration.length);
@@ -33,7 +33,7 @@ export function encodeSnapshotMeta(meta: SnapshotMeta): Buffer {
   return bytes;
 }
 
-/** What a `.meta` file says; a text when it is damaged. */
+/** Decodes a `.meta` file. If it is corrupt, returns a string that describes the problem. */
 export function decodeSnapshotMeta(id: SnapshotId, bytes: Buffer): SnapshotMeta | string {
   if (bytes.length < headerBytes) return 'the file is cut off';
   const format = bytes.readBigUInt64LE(0);

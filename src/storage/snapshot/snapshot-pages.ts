@@ -11,31 +11,38 @@ import {
   frameHeaderBytes,
 } from './lz4-frame.ts';
 
-/** Where the pages of a database are in the content of a snapshot. */
+/** The location of a database's pages within a snapshot's uncompressed contents. */
 interface Place {
   readonly at: number;
   readonly pageCount: number;
 }
 
 /**
- * Reads single pages of a snapshot file, also of one that was never finished. Nothing is checked, and what cannot be read is
- * undefined: see `OwnPages`.
+ * Reads individual pages from a snapshot file, which may be incomplete. An unreadable page is
+ * returned as undefined. Nothing is verified, so the caller must check the pages before it uses
+ * them.
  */
 export class SnapshotPages implements OwnPages {
   readonly #file: ReadableFile;
-  /** The place of each block in the file, as far as they are known. */
+  /** The file offsets of the blocks located so far. */
   readonly #blocks = [frameHeaderBytes];
   readonly #databases = new Map<string, Place>();
-  /** Where the next database begins that is not in `#databases`. Undefined: there are no more. */
+  /**
+   * The offset of the first database that is not in `#databases` yet, or undefined if there are no
+   * more.
+   */
   #nextDatabase: number | undefined = 2 * wordBytes;
-  /** The block that was read last. */
+  /** The most recently read block. */
   #last: { readonly number: number; readonly content: Buffer } | undefined;
 
   private constructor(file: ReadableFile) {
     this.#file = file;
   }
 
-  /** Undefined: there is no such file, or its blocks cannot be read one by one. */
+  /**
+   * Opens a snapshot file for reading individual pages. Returns undefined if the file does not
+   * exist, or if its LZ4 blocks cannot be decoded independently of one another.
+   */
   static async open(disk: Disk, path: string): Promise<SnapshotPages | undefined> {
     let file: ReadableFile;
     try {
@@ -45,7 +52,8 @@ export class SnapshotPages implements OwnPages {
     }
     const start = Buffer.alloc(frameHeaderBytes);
     await file.read(start, 0).catch(() => 0);
-    // The header is written last. So a file without one was not finished, and this server has begun it.
+    // This server writes the LZ4 frame header last. If the header is all zeros, the file is
+    // therefore one of our own unfinished files, and is known to use our frame options.
     const header = start.some((byte) => byte !== 0)
       ? decodeFrameHeader(await loadHashing(), start)
       : ownStyle;
@@ -84,7 +92,10 @@ export class SnapshotPages implements OwnPages {
     return this.#databases.get(name);
   }
 
-  /** Reads what comes before the pages of a database (protocol/snapshot-content.ts). Returns the end of the database. */
+  /**
+   * Reads a database's header (see protocol/snapshot-content.ts), and returns the offset at which
+   * the database ends.
+   */
   async #readHead(from: number): Promise<number | undefined> {
     let name = '';
     for (let at = from; ; ) {
@@ -103,7 +114,7 @@ export class SnapshotPages implements OwnPages {
     }
   }
 
-  /** `length` bytes of the content, which is shorter than a block. */
+  /** Reads `length` bytes of the uncompressed contents. `length` must be less than a block. */
   async #content(at: number, length: number): Promise<Buffer | undefined> {
     const number = Math.floor(at / frameBlockBytes);
     const from = at % frameBlockBytes;
@@ -131,7 +142,10 @@ export class SnapshotPages implements OwnPages {
     }
   }
 
-  /** Where a block begins. Each block tells where the next one begins. */
+  /**
+   * Returns the file offset of the LZ4 block with this number, found by following the blocks'
+   * length fields from the start of the file. Returns undefined if there is no such block.
+   */
   async #placeOf(number: number): Promise<number | undefined> {
     while (this.#blocks.length <= number) {
       const last = this.#blocks.at(-1) ?? frameHeaderBytes;
@@ -142,7 +156,10 @@ export class SnapshotPages implements OwnPages {
     return this.#blocks[number];
   }
 
-  /** 0: here is no block. */
+  /**
+   * Reads the 4-byte length field that starts an LZ4 block, or returns 0 if there is no block at
+   * this offset.
+   */
   async #lengthWord(at: number): Promise<number> {
     const bytes = Buffer.alloc(4);
     const read = await this.#file.read(bytes, at).catch(() => 0);

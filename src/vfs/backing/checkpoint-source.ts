@@ -3,69 +3,99 @@ import { LostPageError, type PageSource, type PageSources, sourceKind } from './
 import { checkpointSourceId, type SlotTable } from './slot-table.ts';
 
 /*
- * Pages that lie in the newest checkpoint of this server can leave the memory, and are non-resident until
- * somebody needs it. So a start reads no pages, and the databases can be larger than the memory.
+ * Pages that are in this server's newest checkpoint can be evicted, and stay non-resident until
+ * they are needed. As a result, startup reads no pages, and the databases can be larger than
+ * memory.
  *
- * Only the main thread writes pages into frames. SQL threads read a non-resident page from the file for themselves: see `SharedPages`.
+ * Only the main thread loads pages into frames. SQL threads read non-resident pages from the file
+ * into private buffers (see `SharedPages`).
  */
 
-/** The file with the pages. It has blocks of the size of a page. */
+/** The checkpoint file, which is divided into page-sized blocks. */
 export interface PageFile {
-  /** Fills `target` with the bytes from `offset`. Returns their number, which is smaller at the end of the file. */
+  /**
+   * Reads into `target` from `offset`. Returns the number of bytes read, which is smaller at the
+   * end of the file.
+   */
   read(target: Uint8Array, offset: number): Promise<number>;
-  /** The same at once: the thread waits for the disk. */
+  /** Like `read`, but synchronous, blocking the thread on the disk. */
   readNow(target: Uint8Array, offset: number): number;
-  /** The disk answers so quickly that clients may wait for one page. Absent: nobody knows. */
+  /**
+   * Returns true if the disk is fast enough for the main thread to block on reading a single page.
+   * Undefined if the disk's speed is unknown.
+   */
   readonly isQuick?: () => boolean;
   checksum(page: Uint8Array): number;
   readonly sizeBytes?: number;
-  /** The threads of this process can read the file by this number. */
+  /** The file descriptor through which any thread of this process can read the file. */
   readonly descriptor?: number | undefined;
   /**
-   * Asks other servers for the page with this checksum. The thread waits, a second at most. Undefined: nobody has it. Absent: there is
-   * nobody to ask.
+   * Fetches the page with this checksum from another server, blocking the thread for up to a
+   * second. Returns undefined if no server has it. Absent if there are no other servers to ask.
    */
   readonly rescue?: ((checksum: number) => Uint8Array | undefined) | undefined;
-  /** A page cannot be read. The server has to end, and the next start must not use this file. */
+  /**
+   * Reports an unreadable page. The server must shut down, and must not use this file when it
+   * restarts.
+   */
   failed(offset: number, cause: unknown): void;
   close(): Promise<void>;
 }
 
-/** Read at once: 128 KiB. Clients wait while the main thread checks and copies them. */
+/**
+ * The maximum number of blocks per read (128 KiB). It is kept small because the main thread cannot
+ * serve clients while it verifies and copies the blocks.
+ */
 const longestRun = 32;
-/** A run reads through gaps of up to so many blocks: that is cheaper than a second read. */
+/**
+ * A single read may span gaps of up to this many unneeded blocks, which is cheaper than issuing a
+ * second read.
+ */
 const longestGap = 8;
 
-/** A checkpoint whose blocks must stay in the file. */
+/**
+ * A checkpoint whose blocks must not be overwritten yet, because pages may still be read from them.
+ */
 interface Held {
-  /** Slots of old versions whose blocks the next checkpoint has replaced. */
+  /**
+   * The number of this checkpoint's blocks that the next checkpoint no longer uses, but that
+   * readers of old database versions still need. The checkpoint is released when this reaches 0.
+   */
   left: number;
   release(): void;
 }
 
-/** The buffer pool, as its checkpoint needs it. */
+/** The part of the buffer pool that the checkpoint uses. */
 interface Pool {
   readonly sources: PageSources;
-  /** Writes a non-resident page into memory. */
+  /** Loads a non-resident page into memory. */
   readonly fill: (slot: number, page: Uint8Array) => void;
 }
 
-/** The pages in the checkpoint, on the main thread. */
+/** The main thread's access to the pages in the checkpoint. */
 export class CheckpointSource implements PageSource {
   readonly #file: PageFile;
   readonly #pool: Pool;
   readonly #slots: SlotTable;
-  /** For each block of the file the slot with this content. 0: there is none. Slots in `#unlisted` may be missing. */
+  /**
+   * Maps each block of the file to the slot (the buffer pool's handle for a page) whose contents it
+   * holds, or to 0 if there is none. The slots listed in `#unlisted` may be missing from this map.
+   */
   #slotAt: Int32Array;
-  /** Slots that follow each other. A start has more urgent work than to list them. */
+  /**
+   * The ranges of slots that have not been entered in `#slotAt` yet. Entering them is deferred to
+   * keep startup fast.
+   */
   #unlisted: { readonly first: number; readonly count: number }[] = [];
   #held: Held[];
-  /** Blocks that only old versions need. */
+  /**
+   * The blocks that only old database versions still need, each with the checkpoint that holds it.
+   */
   readonly #old = new Map<number, Held>();
   readonly #page = Buffer.alloc(pageBytes);
   #closed = false;
 
-  /** @param release the checkpoint with the first pages is not needed any more */
+  /** @param release called when the initial checkpoint is no longer needed */
   constructor(file: PageFile, pool: Pool, release: () => void) {
     this.#file = file;
     this.#pool = pool;
@@ -77,31 +107,38 @@ export class CheckpointSource implements PageSource {
     pool.sources.open(checkpointSourceId, this, kind, descriptor);
   }
 
-  /** See `PageFile`. */
+  /** Whether the disk is fast enough for the main thread to block on reading a single page. */
   get isQuick(): boolean {
     return this.#file.isQuick?.() === true;
   }
 
-  /** Some pages are not in memory. */
+  /** True if some pages are not in memory. */
   get hasNonResident(): boolean {
     this.#listAll();
     return this.#nonResidentFrom(1) > 0;
   }
 
-  /** The content of a slot is in this block. */
+  /** Records that a slot's contents are in `block`. */
   add(slot: number, block: number, checksum: number): void {
     this.#pool.sources.place(slot, checkpointSourceId, block, checksum);
     if (block >= this.#slotAt.length) this.#slotAt = longer(this.#slotAt, block);
     this.#slotAt[block] = slot;
   }
 
-  /** The same for `count` new slots that follow each other. They have come with their places: see `SlotTable.takeRow`. */
+  /**
+   * Records that `count` new slots, numbered consecutively from `first`, have their contents in
+   * this file. Their block numbers and checksums must already be in the slot table (see
+   * `SlotTable.takeRow`).
+   */
   addNew(first: number, count: number): void {
     this.#unlisted.push({ first, count });
     this.#pool.sources.pageCount += count;
   }
 
-  /** Finds the slot of each block, with pauses. Otherwise `follow` does it at once, and with millions of pages clients notice that. */
+  /**
+   * Builds the block-to-slot map incrementally. Otherwise `follow` would build it all at once,
+   * which causes a noticeable pause when there are millions of pages.
+   */
   async listInSteps(pause: () => Promise<void>): Promise<void> {
     while (this.#unlisted.length > 0) {
       this.#listSome();
@@ -113,7 +150,11 @@ export class CheckpointSource implements PageSource {
     while (this.#unlisted.length > 0) this.#listSome();
   }
 
-  /** Lists one row of slots. They may have other blocks by now, or none. */
+  /**
+   * Enters one range of slots from `#unlisted` in the block-to-slot map. Each slot's block is
+   * looked up afresh, because since the range was queued, its page may have moved to another block
+   * or left the checkpoint.
+   */
   #listSome(): void {
     const { count, first } = this.#unlisted.pop() ?? { first: 0, count: 0 };
     let slotAt = this.#slotAt;
@@ -127,8 +168,10 @@ export class CheckpointSource implements PageSource {
   }
 
   /**
-   * There is a newer checkpoint in the file, and its pages were added. It has replaced these blocks. They stay in the file as long as
-   * an old version needs one of them.
+   * Switches to a newer checkpoint in the same file. The caller must already have registered that
+   * checkpoint's pages with `add`. `replaced` lists the blocks that only the previous checkpoint
+   * uses. They are protected from reuse for as long as an old database version needs any of them.
+   * `release` is called when the new checkpoint is in turn no longer needed.
    */
   follow(replaced: Iterable<number>, release: () => void): void {
     this.#listAll();
@@ -169,21 +212,21 @@ export class CheckpointSource implements PageSource {
     for (const [at, slot] of slots.entries()) target.set(this.read(slot), at * pageBytes);
   }
 
-  /** Returns false when the block does not have the page. */
+  /** Reads a page synchronously. Returns false if the block does not contain the expected page. */
   #readNow(slot: number): boolean {
     const read = this.#file.readNow(this.#page, this.#slots.blockOf(slot) * pageBytes);
     return read === pageBytes && this.#isRight(slot, this.#page);
   }
 
-  /** Gets a page that the disk has lost from another server. */
+  /** Fetches a page from another server because the local copy is unreadable or corrupt. */
   #rescue(slot: number): Uint8Array | undefined {
     const page = this.#file.rescue?.(this.#slots.checksumOf(slot));
     return page?.length === pageBytes && this.#isRight(slot, page) ? page : undefined;
   }
 
   /**
-   * Lets the page of a slot come into memory while the thread does other work, and up to `count` - 1 non-resident pages that lie behind it in
-   * the file. When the disk has lost the page, `read` tells it.
+   * Asynchronously loads a slot's page, along with up to `count` - 1 non-resident pages that follow
+   * it in the file. If the page is unreadable, `read` reports the error.
    */
   async fetch(slot: number, count: number): Promise<void> {
     if (this.#pool.sources.of(slot) !== this || this.#slots.frameOf(slot) !== 0) return;
@@ -192,7 +235,10 @@ export class CheckpointSource implements PageSource {
     await this.#readRun(block, Buffer.allocUnsafe(Math.min(count, longestRun) * pageBytes));
   }
 
-  /** Reads non-resident pages in the order of the file, until none is non-resident, `hasCapacity` returns false, or the file is closed. */
+  /**
+   * Loads non-resident pages in file order, until all are resident, `hasCapacity` returns false, or
+   * the file is closed.
+   */
   async readAhead(hasCapacity: () => boolean, pause: () => Promise<void>): Promise<void> {
     await this.listInSteps(pause);
     const buffer = Buffer.alloc(longestRun * pageBytes);
@@ -203,7 +249,10 @@ export class CheckpointSource implements PageSource {
     }
   }
 
-  /** Nothing is read from the file any more. Non-resident pages are lost, the others are only in memory. */
+  /**
+   * Stops using the file. Pages that are not in memory can no longer be read. Those that are in
+   * memory lose their on-disk location, so they can no longer be evicted.
+   */
   close(): void {
     if (this.#closed) return;
     this.#listAll();
@@ -211,7 +260,10 @@ export class CheckpointSource implements PageSource {
     for (const slot of this.#slotAt) if (slot !== 0) this.#pool.sources.forget(slot);
   }
 
-  /** The same when the server ends. The slots keep their places: changing millions of them would take more than a second. */
+  /**
+   * Like `close`, but for shutdown. It does not clear the on-disk location of each page, because
+   * doing that for millions of pages would take more than a second.
+   */
   closeAtEnd(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -239,20 +291,22 @@ export class CheckpointSource implements PageSource {
     for (const { release } of unused) release();
   }
 
-  /** Reads as much as the buffer takes. Returns the next block. */
+  /** Loads a run of blocks, up to the size of the buffer, and returns the block after it. */
   async #readRun(first: number, buffer: Buffer): Promise<number> {
     const end = this.#endOfRun(first, buffer.length / pageBytes);
     const run = buffer.subarray(0, (end - first) * pageBytes);
-    // Pages that cannot be read now are read again below.
+    // Ignore errors here, because unread pages are retried below.
     const read = await this.#file.read(run, first * pageBytes).catch(() => 0);
     for (let block = first; block < end && !this.#closed; block++) {
-      // While the disk was read, the page may have come in another way, or its slot may have become free.
+      // Skip a page that has been loaded by another caller, or whose slot has been freed, while the
+      // read was in flight.
       if (!this.#isNonResident(block)) continue;
       const slot = this.#slotAt[block] ?? 0;
       const from = (block - first) * pageBytes;
       const page = run.subarray(from, Math.min(from + pageBytes, read));
       const isRight = page.length === pageBytes && this.#isRight(slot, page);
-      // The block may have got another page while the disk was read. Otherwise the page is damaged.
+      // On a checksum mismatch, read the page again. Either its block was reassigned during the
+      // read, or the page is corrupt.
       const right = isRight ? page : this.#readAgain(slot);
       if (right !== undefined) this.#pool.fill(slot, right);
     }
@@ -277,7 +331,9 @@ export class CheckpointSource implements PageSource {
     return slot !== 0 && this.#slots.frameOf(slot) === 0;
   }
 
-  /** The first block from here on with a non-resident page. 0: there is none. */
+  /**
+   * Returns the first block at or after `first` with a non-resident page, or 0 if there is none.
+   */
   #nonResidentFrom(first: number): number {
     for (let block = first; block < this.#slotAt.length; block++) {
       if (this.#isNonResident(block)) return block;
@@ -294,7 +350,7 @@ export class CheckpointSource implements PageSource {
   }
 }
 
-/** A copy with a place for `index`. */
+/** Returns a copy that is large enough to hold `index`. */
 function longer(slots: Int32Array, index: number): Int32Array<ArrayBuffer> {
   const copy = new Int32Array(Math.max(2 * slots.length, index + 1));
   copy.set(slots);

@@ -3,18 +3,25 @@ import { pageBytes } from '../../protocol/commands.ts';
 import { LogReader, type LogReading, type LogRuns } from './log-runs.ts';
 import type { TransactionFile } from './transaction-source.ts';
 
-/** How the main thread reads the log. */
+/** The main thread's access to the log files. */
 export interface LogAccess extends LogReading {
-  /** Opens a file at once: it may be removed soon. Returns its descriptor. */
+  /**
+   * Opens a log file and returns its descriptor. This is synchronous so that the file is open
+   * before log compaction has a chance to delete it.
+   */
   readonly open: (path: string) => number;
   readonly close: (descriptor: number) => void;
-  /** Like `read`, while this thread does other things. */
+  /** Like `read`, but asynchronous. */
   readonly readLater: (descriptor: number, target: Uint8Array, offset: number) => Promise<number>;
-  /** A page is damaged. The server has to end, and the next start has to check the whole log. */
+  /**
+   * Reports a corrupt page. The server must shut down, and verify the whole log when it restarts.
+   */
   readonly failed: (cause: unknown) => void;
 }
 
-/** The pages of one transaction in the log. */
+/**
+ * Provides file-like access to the pages of one large transaction that are stored in the Raft log.
+ */
 export class LogFile implements TransactionFile {
   readonly kind = 'log';
   readonly #runs: LogRuns;
@@ -28,7 +35,10 @@ export class LogFile implements TransactionFile {
     this.#reader = new LogReader(access, runs.memory);
   }
 
-  /** Adds `count` pages. Returns the block of the first. */
+  /**
+   * Registers `count` pages that are stored at the given position in the Raft log. Returns the
+   * block number by which the first of them can be read; the others follow consecutively.
+   */
   add({ batchAt, batchBytes, restAt, segment }: PagesInLog, count: number): number {
     const descriptor = this.#opened.get(segment.path) ?? this.#access.open(segment.path);
     this.#opened.set(segment.path, descriptor);

@@ -2,32 +2,40 @@ import { mostPagesInLog } from '../../pages/part-in-log.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 
 /*
- * Pages of large transactions that a start leaves in the log until a checkpoint has them. They lie there in runs, one for each part of a
- * transaction. All threads know where the runs are, and read them. The pages have numbers like the blocks of a spill file.
+ * At startup, the pages of large transactions are not loaded, but are read from the Raft log on
+ * demand until a checkpoint includes them. Each log entry of such a transaction holds one
+ * contiguous run of pages. Every thread knows where the runs are and can read them. The pages are
+ * addressed by block number, as in a spill file.
  */
 
-/** A run of pages in a file of the log. */
+/** A run of pages in a log file. */
 export interface LogRun {
   readonly descriptor: number;
-  /** The batch of the log with the pages. Its checksums tell whether they are whole. */
+  /** The log batch that contains the pages. Its checksums show whether they are intact. */
   readonly batchAt: number;
   readonly batchBytes: number;
-  /** Where the first page begins in the file. */
+  /** The file offset of the first page. */
   readonly pagesAt: number;
   readonly count: number;
 }
 
-/** Numbers that describe a run. */
+/**
+ * The number of values that the shared table stores for each run of pages, one per field of
+ * `LogRun`.
+ */
 const words = 5;
 const runsPerBlock = 4096;
 
-/** Where the runs are. Only the main thread adds some. */
+/**
+ * A table in shared memory that locates runs of pages in the log files. Only the main thread adds
+ * to it.
+ */
 export class LogRuns {
-  /** Memory for other threads. */
+  /** The table's shared memory, for other threads. */
   readonly memory: SharedArrayBuffer[] = [];
   #count = 0;
 
-  /** Returns the block of the first page. */
+  /** Adds a run, and returns the block number of its first page. */
   add({ batchAt, batchBytes, count, descriptor, pagesAt }: LogRun): number {
     const run = this.#count++;
     const at = run % runsPerBlock;
@@ -46,26 +54,32 @@ function runAt(memory: readonly SharedArrayBuffer[], run: number): LogRun | unde
   return { descriptor, batchAt, batchBytes, pagesAt, count };
 }
 
-/** How a thread reads the log. */
+/** The operations that a thread needs to read the log. */
 export interface LogReading {
-  /** Fills `target` from a file of this process. Returns the number of bytes. */
+  /**
+   * Reads into `target` from a file that this process has open, and returns the number of bytes
+   * read.
+   */
   readonly read: (descriptor: number, target: Uint8Array, offset: number) => number;
   readonly checksum: (page: Uint8Array) => number;
-  /** Whether these bytes are a batch of the log with the right checksums. */
+  /** Returns true if these bytes are a log batch with valid checksums. */
   readonly isWholeBatch: (batch: Buffer) => boolean;
 }
 
 /**
- * Reads the pages for one thread. The log has checksums of whole batches only. So the first use of a page reads its batch, and remembers the checksums of
- * all its pages.
+ * Reads pages from the log for one thread. The log only has checksums for whole batches, so the
+ * first access to a page reads and verifies its batch, and remembers a checksum for each page in
+ * it.
  */
 export class LogReader {
-  /** See `LogRuns.memory`. */
+  /** The shared memory of the table that locates pages in the log files (see `LogRuns`). */
   memory: readonly SharedArrayBuffer[];
   readonly #reading: LogReading;
   readonly #checksums = new Map<number, Uint32Array>();
   readonly #page = Buffer.alloc(pageBytes);
-  /** The run that was read last. */
+  /**
+   * The number and the contents of the most recently read run of pages, cached for further reads.
+   */
   #run = -1;
   #pages: Buffer = Buffer.alloc(0);
 
@@ -74,7 +88,9 @@ export class LogReader {
     this.memory = memory;
   }
 
-  /** The page of a block, until the next call. Undefined: it is damaged. */
+  /**
+   * Returns the page in a block, which is valid until the next call, or undefined if it is corrupt.
+   */
   page(block: number): Uint8Array | undefined {
     const number = Math.floor(block / mostPagesInLog);
     const index = block % mostPagesInLog;
@@ -91,7 +107,10 @@ export class LogReader {
     return this.#pages.subarray(at, at + pageBytes);
   }
 
-  /** Reads the batch of a block while the thread does other things. Then `page` need not wait for the disk. */
+  /**
+   * Asynchronously prefetches the batch that contains a block, so that `page` does not have to
+   * block on the disk.
+   */
   async prepare(
     block: number,
     read: (descriptor: number, target: Uint8Array, offset: number) => Promise<unknown>,

@@ -2,23 +2,33 @@ import { LogRuns } from './log-runs.ts';
 import { checkpointSourceId, noSource, type SlotTable } from './slot-table.ts';
 
 /**
- * A place on the disk that has pages: the checkpoint, a spill file, or a large transaction in the log. A page that has a source may leave the
- * memory. The slot table says which source that is, and in which of its blocks the page lies.
+ * A place on disk that stores pages: the checkpoint, a spill file, or a large transaction in the
+ * log. A page that has a source can be evicted. The slot table records each page's source and its
+ * block within that source.
  */
 export interface PageSource {
-  /** The main thread may wait for one page. Otherwise a statement that needs one gets a `PageFault`. */
+  /**
+   * True if the source is fast enough for the main thread to block on reading one page. Otherwise a
+   * statement that needs a page from it gets a `PageFault`.
+   */
   readonly isQuick: boolean;
-  /** The page of a slot, until the next call. The thread waits for the disk. @throws LostPageError */
+  /**
+   * Reads a slot's page, blocking on the disk. The result is valid until the next call.
+   * @throws LostPageError
+   */
   read(slot: number): Uint8Array;
-  /** The same for a caller who can do without the page. Undefined: it cannot be read. */
+  /** Like `read`, but best-effort. Returns undefined if the page cannot be read. */
   tryRead(slot: number): Uint8Array | undefined;
-  /** Copies pages whose blocks follow each other to `target`. Undefined: it is done. Otherwise others can use the thread meanwhile. */
+  /**
+   * Copies pages in consecutive blocks to `target`. Returns a promise if the copy is asynchronous,
+   * or undefined if it is already complete.
+   */
   copy(slots: readonly number[], target: Uint8Array): Promise<void> | undefined;
-  /** No slot names this block any more. */
+  /** Called when no slot refers to this block anymore. */
   release(block: number): void;
 }
 
-/** A page is not in memory, and the caller does not want to wait for the disk. */
+/** Thrown when a page is not in memory and the caller does not want to block on the disk. */
 export class PageFault extends Error {
   readonly slot: number;
 
@@ -28,34 +38,47 @@ export class PageFault extends Error {
   }
 }
 
-/** A page that somebody needs cannot be read. */
+/** Thrown when a required page cannot be read. */
 export class LostPageError extends Error {
   constructor() {
     super('a page of a database cannot be read from the disk');
   }
 }
 
-/** How an SQL thread reads a source: as blocks of a file with a descriptor, or through `LogRuns`. */
+/**
+ * How an SQL thread reads pages from a source on disk: from a plain `file` through its descriptor,
+ * or from the Raft `log` at the positions listed in `LogRuns`. A `closed` source cannot be read.
+ */
 export const sourceKind = { closed: 0, file: 1, log: 2 } as const;
 type SourceKind = (typeof sourceKind)[keyof typeof sourceKind];
 
-/** The sources as SQL threads see them, in shared memory. */
+/**
+ * Describes the open page sources (the files from which evicted pages are read back) to the SQL
+ * threads. It is kept in shared memory.
+ */
 export interface SharedSources {
-  /** The `sourceKind` of each id. */
+  /** The `sourceKind` of each source id. */
   readonly kinds: Int32Array;
   /** The descriptor of each source that is a file. */
   readonly descriptors: Int32Array;
-  /** One word that counts the calls of `BufferPool.tryAgain`. */
+  /**
+   * A counter that the main thread increments in `BufferPool.tryAgain`. An SQL thread that has
+   * failed to read a page and asked the main thread for help blocks on this counter until it
+   * changes.
+   */
   readonly answers: Int32Array;
-  /** See `LogRuns.memory`. */
+  /** The shared memory of the table that locates pages in the Raft log files (see `LogRuns`). */
   readonly logRuns: readonly SharedArrayBuffer[];
 }
 
-/** Spill files and transactions in the log that can be open at a time. */
+/**
+ * The maximum number of large transactions whose pages can be held on disk at the same time, either
+ * in a spill file or in the Raft log.
+ */
 const mostTransactionSources = 63;
 const idCount = checkpointSourceId + 1 + mostTransactionSources;
 
-/** The open sources, and which pages they have. On the main thread. */
+/** The main thread's registry of open sources and the pages that they hold. */
 export class PageSources {
   readonly slots: SlotTable;
   readonly logRuns = new LogRuns();
@@ -65,7 +88,7 @@ export class PageSources {
     answers: sharedWords(1),
     logRuns: this.logRuns.memory,
   };
-  /** Slots that have a source. */
+  /** The number of pages (slots) that have a copy on disk. */
   pageCount = 0;
   readonly #byId: (PageSource | undefined)[] = new Array(idCount).fill(undefined);
 
@@ -73,7 +96,9 @@ export class PageSources {
     this.slots = slots;
   }
 
-  /** An id for a source other than the checkpoint. Undefined: too many are open. */
+  /**
+   * Returns an unused id for a source other than the checkpoint, or undefined if too many are open.
+   */
   freeId(): number | undefined {
     const id = this.#byId.indexOf(undefined, checkpointSourceId + 1);
     return id < 0 ? undefined : id;
@@ -85,30 +110,32 @@ export class PageSources {
     Atomics.store(this.shared.kinds, id, kind);
   }
 
-  /** Non-resident pages that still name this source are lost. */
+  /** Unregisters a source. Any non-resident pages that still refer to it are lost. */
   close(id: number): void {
     this.#byId[id] = undefined;
     Atomics.store(this.shared.kinds, id, sourceKind.closed);
   }
 
-  /** Undefined: the page of this slot is only in memory, or lost. */
+  /** Returns a slot's source, or undefined if its page is only in memory or has been lost. */
   of(slot: number): PageSource | undefined {
     return this.#byId[this.slots.sourceOf(slot)];
   }
 
-  /** The page of a slot lies in this block from now on. */
+  /** Records that a slot's page is now in `block` of source `id`. */
   place(slot: number, id: number, block: number, checksum: number): void {
     const { slots } = this;
     const idBefore = slots.sourceOf(slot);
     const blockBefore = slots.blockOf(slot);
-    // Before the old source may close: an SQL thread that finds it closed must also find the new place.
+    // Publish the new location before releasing the block in the old source, since that may close
+    // the source. An SQL thread that finds the old source closed is then guaranteed to see the new
+    // location when it looks again.
     slots.setPlace(slot, id, block, checksum);
     if (id !== noSource) this.pageCount++;
     if (idBefore !== noSource) this.pageCount--;
     this.#byId[idBefore]?.release(blockBefore);
   }
 
-  /** The disk does not have the page of this slot any more. */
+  /** Records that a slot's page is no longer on disk. */
   forget(slot: number): void {
     if (this.slots.sourceOf(slot) !== noSource) this.place(slot, noSource, 0, 0);
   }

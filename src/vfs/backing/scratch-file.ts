@@ -1,13 +1,13 @@
 /**
- * A file for what a statement needs beside the data, and what does not fit into the memory. It has no name, and its space comes back at the latest when the
- * process ends. Nothing in it is ever needed after a crash.
+ * An anonymous file for a statement's temporary data that does not fit in memory. Its space is
+ * reclaimed when the process exits, if not earlier, and nothing in it is needed after a crash.
  */
 export interface ScratchFile {
-  /** All threads of the process can read the file by this number. */
+  /** The file descriptor through which any thread of this process can read the file. */
   readonly descriptor: number;
-  /** Fills `target` with the bytes from `offset`. What was never written is zero. */
+  /** Reads into `target` from `offset`. Bytes that were never written read as zero. */
   read(target: Uint8Array, offset: number): void;
-  /** Returns false when the disk is full. */
+  /** Writes `source` at `offset`. Returns false if the disk is full. */
   write(source: Uint8Array, offset: number): boolean;
   truncate(sizeBytes: number): void;
   close(): void;

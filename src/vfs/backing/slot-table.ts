@@ -1,13 +1,14 @@
 /*
- * A slot is the name of a page's content. Page maps hold slots. The slot table tells where the content is: in a frame of the memory, in
- * a block of a `PageSource`, or in both. All threads read the table; only the main thread changes it.
+ * A slot is a stable handle for the contents of a page, and page maps consist of slots. The slot
+ * table records where those contents are: in a memory frame, in a block of a `PageSource`, or both.
+ * All threads read the table, but only the main thread modifies it.
  */
 
 /** The source id of a page that is only in memory. */
 export const noSource = 0;
 export const checkpointSourceId = 1;
 
-/** Where the disk has a page. */
+/** The location of a page on disk. */
 export interface PagePlace {
   /** The id of a `PageSource`. */
   readonly source: number;
@@ -21,26 +22,36 @@ const groupMask = slotsPerGroup - 1;
 const columnBytes = 4 * slotsPerGroup;
 const groupBytes = 3 * columnBytes + 2 * slotsPerGroup;
 
-/** The shared memory of a `SlotGroup`. An SQL thread makes its own `SlotGroup` from it. */
+/** The shared memory of a `SlotGroup`, from which an SQL thread constructs its own instance. */
 export interface SharedGroup {
   readonly memory: SharedArrayBuffer;
   /**
-   * The places with which the slots have come, in the memory of the checkpoint that lists them. Nobody changes this list. A copy would make a
-   * start slower.
+   * The on-disk locations that this group's slots had when they were loaded from a checkpoint, or
+   * undefined if they were not. This is the checkpoint's own array, shared rather than copied to
+   * keep startup fast, and it is never modified.
    */
   readonly firstPlaces: Uint32Array | undefined;
 }
 
-/** 65 536 slots that follow each other, in shared memory. The operating system gives only the memory that is used. */
+/**
+ * A group of 65 536 consecutive slots in shared memory. The operating system only allocates the
+ * parts that are touched.
+ */
 export class SlotGroup {
   readonly shared: SharedGroup;
-  /** 0: the content is not in memory. */
+  /**
+   * For each slot, the number of the memory frame that holds its page, or 0 if the page is not in
+   * memory.
+   */
   readonly frames: Int32Array;
-  /** For each slot a block, and the checksum of its content: as a checkpoint lists them. */
+  /** The block number and checksum of each slot, in the same layout as in a checkpoint. */
   readonly places: Uint32Array;
-  /** The id of the source that has this block. */
+  /** The id of the source that each slot's block belongs to. */
   readonly sources: Uint8Array;
-  /** 1: the first place of the slot does not count any more. */
+  /**
+   * A flag per slot, set to 1 once the slot's page has moved on disk. Its location is then in
+   * `places` rather than in the read-only `firstPlaces`.
+   */
   readonly #hasMoved: Uint8Array;
 
   constructor(shared: SharedGroup) {
@@ -52,7 +63,7 @@ export class SlotGroup {
     this.#hasMoved = new Uint8Array(memory, 3 * columnBytes + slotsPerGroup, slotsPerGroup);
   }
 
-  /** The list that has the place of a slot now. */
+  /** Returns the array that holds a slot's current location. */
   placesOf(index: number): Uint32Array {
     const { firstPlaces } = this.shared;
     const isOwn = firstPlaces === undefined || Atomics.load(this.#hasMoved, index) === 1;
@@ -65,8 +76,13 @@ export class SlotGroup {
   }
 
   /**
-   * The place of a slot, for another thread. While the main thread changes the place, the result may have the new source and the old block:
-   * then the checksum does not match. The old source never comes with the new block. That matters for the log, whose pages have no checksum here.
+   * Reads a slot's on-disk location from another thread, without locking.
+   *
+   * If the main thread is changing the location at the same time, the result may mix old and new
+   * fields. The new source with the old block is harmless, because the page then fails its
+   * checksum. The old source with the new block could go undetected, because the table has no
+   * checksums for pages in the Raft log. The source is therefore loaded last, which rules out that
+   * combination.
    */
   loadPlace(index: number): PagePlace {
     const places = this.placesOf(index);
@@ -76,7 +92,11 @@ export class SlotGroup {
     return { source, block, checksum };
   }
 
-  /** In the opposite order of `loadPlace`. */
+  /**
+   * Sets a slot's on-disk location. The source is stored first and the block last, the reverse of
+   * the order in `loadPlace`, so that a concurrent reader never pairs the old source with the new
+   * block.
+   */
   setPlace(index: number, source: number, block: number, checksum: number): void {
     Atomics.store(this.sources, index, source);
     Atomics.store(this.places, 2 * index + 1, checksum);
@@ -93,17 +113,22 @@ export function indexIn(slot: number): number {
   return slot & groupMask;
 }
 
-/** The slots, on the main thread. */
+/**
+ * The main thread's table of page slots, which records where each page is in memory and on disk.
+ */
 export class SlotTable {
   readonly groups: SlotGroup[] = [];
-  /** The versions with which the slots have come, for each group. */
+  /** For each group, the database versions that created its slots. */
   readonly #births: Births[] = [];
   #free: number[] = [];
-  /** Slot 0 stands for nothing. */
+  /**
+   * The lowest slot number that has never been allocated. It starts at 1, because slot 0 is
+   * reserved to mean "none".
+   */
   #next = 1;
   #count = 0;
 
-  /** Slots in use. */
+  /** The number of slots in use. */
   get count(): number {
     return this.#count;
   }
@@ -115,7 +140,11 @@ export class SlotTable {
     return slot;
   }
 
-  /** The first of `count` slots that follow each other. @param places a block of the checkpoint and a checksum for each of them. They must never change */
+  /**
+   * Allocates `count` consecutive slots and returns the first.
+   * @param places the location of each slot's page in the checkpoint, as pairs of block number and
+   * checksum. The table may keep a reference to the array, so it must never be modified
+   */
   takeRow(count: number, places?: Uint32Array): number {
     this.#count += count;
     if (places !== undefined && count === slotsPerGroup) return this.#takeGroup(places);
@@ -126,7 +155,10 @@ export class SlotTable {
     return first;
   }
 
-  /** No other thread knows these slots yet. */
+  /**
+   * Copies the locations of new slots into the table. No atomics are needed, because no other
+   * thread knows these slots yet.
+   */
   #copyPlaces(first: number, places: Uint32Array): void {
     for (let at = 0; at < places.length; ) {
       const slot = first + at / 2;
@@ -139,9 +171,13 @@ export class SlotTable {
     }
   }
 
-  /** The first slot of a new group whose slots have these places: see `SharedGroup`. Slots of the group before stay unused. */
+  /**
+   * Allocates an entire new group of slots, whose on-disk locations are given by `places`, and
+   * returns its first slot. The group references the array instead of copying it. Any slots left
+   * over in the previous group stay unused.
+   */
   #takeGroup(places: Uint32Array): number {
-    // Slot 0 stands for nothing.
+    // Skip group 0, which cannot be allocated as a whole because it contains the reserved slot 0.
     if (this.groups.length === 0) this.#addGroup(undefined);
     const first = this.groups.length * slotsPerGroup;
     this.#next = first + slotsPerGroup;
@@ -154,13 +190,16 @@ export class SlotTable {
     this.#births.push(new Births(0));
   }
 
-  /** The slot has neither a frame nor a source any more. */
+  /**
+   * Frees a slot. Its page must already have been dropped from memory, and its on-disk location
+   * cleared.
+   */
   give(slot: number): void {
     this.#count--;
     this.#free.push(slot);
   }
 
-  /** Forgets all slots. */
+  /** Frees all slots. */
   clear(): void {
     for (const [at, { frames, sources }] of this.groups.entries()) {
       const end = Math.max(0, this.#next - at * slotsPerGroup);
@@ -176,13 +215,17 @@ export class SlotTable {
     return this.groups[slot >>> groupBits]?.frames[slot & groupMask] ?? 0;
   }
 
-  /** Other threads that see the frame also see what was written into it before. */
+  /**
+   * Records which memory frame holds a slot's page. The store is atomic, so that any thread that
+   * sees the new frame number also sees the page contents that were written to the frame
+   * beforehand.
+   */
   setFrame(slot: number, frame: number): void {
     const group = this.groups[slot >>> groupBits];
     if (group !== undefined) Atomics.store(group.frames, slot & groupMask, frame);
   }
 
-  /** The id of the source that has the page. */
+  /** Returns the id of the source that holds the slot's page. */
   sourceOf(slot: number): number {
     return this.groups[slot >>> groupBits]?.sourceOf(slot & groupMask) ?? noSource;
   }
@@ -209,7 +252,10 @@ export class SlotTable {
     this.#births[slot >>> groupBits]?.set(slot & groupMask, version);
   }
 
-  /** The same for `count` slots that follow each other. */
+  /**
+   * Records that database version `version` created the `count` consecutive slots starting at
+   * `first`.
+   */
   setBirths(first: number, count: number, version: number): void {
     for (let slot = first; slot < first + count; ) {
       const end = Math.min(first + count, (slot | groupMask) + 1);
@@ -223,17 +269,22 @@ export class SlotTable {
   }
 }
 
-/** With more exceptions a group has a number for each of its slots. */
+/**
+ * A group of slots normally records one creating version for all of them, plus a map of the slots
+ * that differ. Once that map reaches this size, the group switches to an array with one version
+ * number per slot.
+ */
 const mostExceptions = 1024;
 
 /**
- * The version of its database with which each slot of a group has come. After a start most slots have come with the same one. A number for
- * each slot would take 2 MiB for each GiB of data.
+ * Records the database version that created each slot in a group. After startup most slots share
+ * the same version, so only the exceptions are stored. Storing one number per slot would take 2 MiB
+ * per GiB of data.
  */
 class Births {
   readonly #usual: number;
   readonly #exceptions = new Map<number, number>();
-  /** A version for each slot. When this list exists, `#usual` and `#exceptions` do not count any more. */
+  /** One version per slot. Once this exists, it supersedes `#usual` and `#exceptions`. */
   #each: Float64Array | undefined;
 
   constructor(usual: number) {
@@ -251,7 +302,7 @@ class Births {
     } else this.#listed()[index] = version;
   }
 
-  /** The same for the slots from `from` up to `end`. */
+  /** Like `set`, but for the slots from `from` up to, but not including, `end`. */
   fill(version: number, from: number, end: number): void {
     const isUsual = version === this.#usual && this.#exceptions.size === 0;
     if (this.#each !== undefined || !isUsual) this.#listed().fill(version, from, end);
@@ -260,7 +311,8 @@ class Births {
   #listed(): Float64Array {
     if (this.#each !== undefined) return this.#each;
     const each = new Float64Array(slotsPerGroup);
-    // Memory with zeros costs nothing until it is used.
+    // Skip the fill if the value is 0. The new array is already zeroed, and the operating system
+    // does not allocate its memory until it is touched.
     if (this.#usual !== 0) each.fill(this.#usual);
     for (const [index, version] of this.#exceptions) each[index] = version;
     this.#exceptions.clear();

@@ -2,43 +2,55 @@ import { pageBytes } from '../../protocol/commands.ts';
 import { LostPageError, type PageSource, type PageSources, sourceKind } from './page-source.ts';
 import type { ScratchFile } from './scratch-file.ts';
 
-/** The pages of one large transaction, in blocks of the size of a page. */
+/** The pages of one large transaction, in page-sized blocks. */
 export interface TransactionFile {
-  /** `file`: all threads can read the blocks through `descriptor`. `log`: see log-runs.ts. */
+  /**
+   * Where the pages are stored. `file` means a spill file, which any thread can read through
+   * `descriptor`. `log` means the Raft log (see log-runs.ts).
+   */
   readonly kind: 'file' | 'log';
   readonly descriptor?: number;
-  /** Absent: the reads check the pages themselves. */
+  /** Computes a page's checksum. Undefined if the read methods verify the pages themselves. */
   readonly checksum?: (page: Uint8Array) => number;
   read(target: Uint8Array, offset: number): void;
-  /** Like `read`, while this thread does other things. */
+  /** Like `read`, but asynchronous. */
   readLater(target: Uint8Array, offset: number): Promise<void>;
-  /** A page cannot be read. The server has to end: the next start takes the pages from the log, and checks it. */
+  /**
+   * Reports an unreadable page. The server must shut down. On restart it verifies the log and takes
+   * the pages from there.
+   */
   failed(cause: unknown): void;
   close(): void;
 }
 
-/** A scratch file with the pages of a transaction that does not fit into the memory. */
+/** A scratch file that holds the pages of a transaction that does not fit in memory. */
 export interface SpillFile extends ScratchFile, Omit<TransactionFile, 'descriptor'> {
   readonly checksum: (page: Uint8Array) => number;
-  /** Like `write`, while this thread does other things. */
+  /** Like `write`, but asynchronous. */
   writeLater(source: Uint8Array, offset: number): Promise<boolean>;
 }
 
 export type Spill = TransactionSource<SpillFile>;
 
-/** Has the pages of a large transaction until a checkpoint has them. Closes its file when nobody needs one of them any more. */
+/**
+ * Stores the pages of a large transaction until a checkpoint includes them, and closes its file
+ * once none of them is needed.
+ */
 export class TransactionSource<File extends TransactionFile> implements PageSource {
   readonly isQuick = true;
   readonly file: File;
   readonly #sources: PageSources;
   readonly #id: number;
   readonly #page = Buffer.alloc(pageBytes);
-  /** More pages can come. */
+  /** True while more pages may be added. */
   #isOpen = true;
-  /** Slots whose pages are here, reads that go on, and one while more pages can come. */
+  /**
+   * The file's reference count. It includes one reference for each page stored here, one for each
+   * read in flight, and one for as long as more pages may be added.
+   */
   #uses = 1;
 
-  /** @param id from `PageSources.freeId` */
+  /** @param id the source id to register under, obtained from `PageSources.freeId` */
   constructor(sources: PageSources, id: number, file: File) {
     this.file = file;
     this.#sources = sources;
@@ -46,13 +58,13 @@ export class TransactionSource<File extends TransactionFile> implements PageSour
     sources.open(id, this, sourceKind[file.kind], file.descriptor);
   }
 
-  /** The page of a slot is in this block. */
+  /** Records that a slot's page is in `block`. */
   add(slot: number, block: number, checksum = 0): void {
     this.#uses++;
     this.#sources.place(slot, this.#id, block, checksum);
   }
 
-  /** No more pages will come. May be called more than once. */
+  /** Declares that no more pages will be added. Safe to call more than once. */
   close(): void {
     if (this.#isOpen) this.release();
     this.#isOpen = false;
@@ -70,7 +82,11 @@ export class TransactionSource<File extends TransactionFile> implements PageSour
     return this.#page;
   }
 
-  /** Damage ends the server also here: no scrub would find it in these files. */
+  /**
+   * Reads a page exactly like `read`. Other page sources return undefined here if the page is
+   * corrupt, and leave it to the background scrub to find the damage. The scrub does not check
+   * these files, so corruption shuts down the server instead.
+   */
   tryRead(slot: number): Uint8Array {
     return this.read(slot);
   }
@@ -78,7 +94,7 @@ export class TransactionSource<File extends TransactionFile> implements PageSour
   async copy(slots: readonly number[], target: Uint8Array): Promise<void> {
     const table = this.#sources.slots;
     const checksums = slots.map((slot) => table.checksumOf(slot));
-    // The file stays open until its pages are here.
+    // Keep the file open until the read has completed.
     this.#uses++;
     try {
       await this.file.readLater(target, table.blockOf(slots[0] ?? 0) * pageBytes);

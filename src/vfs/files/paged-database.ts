@@ -3,7 +3,7 @@ import type { PageCapacity, PageStore, PageStoreLimits } from '../page-store.ts'
 import type { PageMemory } from '../pool/page-memory.ts';
 import type { Version } from '../versions/version.ts';
 
-/** Why a transaction may not write a page. These are names of errors. */
+/** The name of the error that explains why a transaction may not write a page. */
 export type WriteRefusal =
   | 'transactionTooLarge'
   | 'tooLargeForMembers'
@@ -11,83 +11,114 @@ export type WriteRefusal =
   | 'memoryFull'
   | 'temporaryDiskFull';
 
-/** Where a transaction writes its pages: the `PageStore` on the main thread, and a `ThreadStore` on an SQL thread. */
+/**
+ * Where a transaction writes its pages: the `PageStore` on the main thread, or a `ThreadStore` on
+ * an SQL thread.
+ */
 export interface WriteStore {
   readonly limits: PageStoreLimits;
   readonly memory: PageMemory;
   readonly leading: boolean;
-  /** Holds copies of temporary databases while they move between connections. */
+  /**
+   * The page store that holds a copy of a temporary database while that database is being
+   * transferred from one SQL connection to another.
+   */
   readonly forCopies: PageStore;
 }
 
-/** The transaction that holds SQLite's write lock, as its database sees it: see `WriteTransaction`. */
+/**
+ * The transaction that holds SQLite's write lock, as the database sees it. The database sets
+ * `doomed` if the transaction can no longer commit. Implemented by `WriteTransaction`.
+ */
 export interface OpenWrite {
   doomed: boolean;
 }
 
 /**
- * What SQLite's files need of a database. On the main thread this is the database itself, on an SQL thread a view of one of its
- * versions.
+ * The interface to a database that the VFS files use. On the main thread it is the database itself,
+ * and on an SQL thread it is a view of one version.
  */
 export interface PagedDatabase {
-  /** The name of OPEN, one character for each byte. */
+  /** The database name that the client gave in its OPEN request, decoded as Latin-1. */
   readonly name: string;
   readonly store: WriteStore;
   readonly schemaEpoch: number;
   readonly schemaCookie: number;
-  /** Nothing can be read from the database any more. */
+  /** True once the database can no longer be read. */
   readonly closed: boolean;
   readonly writing: boolean;
-  /** What a transaction may write that begins now. */
+  /** How many pages a transaction that starts now may add and change. */
   readonly capacity: PageCapacity;
   writer: OpenWrite | undefined;
-  /** The version that plain reads see. */
+  /**
+   * The latest version that Raft has committed. Reads outside an explicit transaction see this
+   * version.
+   */
   readonly committed: Version;
-  /** The version on which the next write builds. */
+  /** The newest version, which Raft may not have committed yet. The next write builds on it. */
   readonly head: Version;
-  /** The version that writes and explicit transactions see. Normally it is the head. */
+  /**
+   * The version that writes and explicit transactions see. This is normally the newest version,
+   * `head`.
+   */
   readonly startVersion: Version;
   pin(version: Version): void;
   unpin(version: Version): void;
-  /** Content of a page in `version`. Undefined: the page was never written. `mayWait`: see `BufferPool.page`. */
+  /**
+   * Returns the contents of a page in `version`, or undefined if it was never written. If `mayWait`
+   * is false and the page would need a slow disk read, a `PageFault` is thrown instead of blocking.
+   */
   page(number: number, version: Version, mayWait?: boolean): Uint8Array | undefined;
-  /** The pages of a writer, by number, become the new head. `slots` belong to the database from now on. */
+  /**
+   * Makes a transaction's pages the newest version of the database. `slots` maps each changed page
+   * number to the buffer pool slot that holds its contents. The database takes ownership of those
+   * slots.
+   */
   publish(slots: ReadonlyMap<number, number>, pageCount: number): SpeculativeTransaction;
-  /** The head becomes an empty database. */
+  /** Publishes an empty database as the newest version. */
   publishDeletion(): SpeculativeTransaction;
 }
 
 /** One page of a transaction. */
 export interface CapturedPage {
-  /** Counts from 1. */
+  /** The page number, starting at 1. */
   readonly number: number;
-  /** 4096 bytes, never changed after capture; valid until the version that replaces it is committed. */
+  /**
+   * The page's 4096 bytes. They never change after capture, and stay valid until the version that
+   * replaces them is committed.
+   */
   readonly content: Uint8Array;
 }
 
-/** Pages for a part of the log. They may have to be read from the disk first. */
+/** The pages for one log entry of a large transaction. They may have to be read from disk first. */
 export interface PagesOfPart extends Pick<UnencodedPart, 'numbers'> {
   readonly runs: UnencodedPart['runs'] | Promise<UnencodedPart['runs']>;
 }
 
-/** One captured transaction: executed here, not yet known to be committed by Raft. */
+/** A transaction that has been executed locally but is not yet known to be committed by Raft. */
 export interface SpeculativeTransaction {
   readonly database: PagedDatabase;
-  /** Version that the database has with this transaction. Versions of one database only grow. */
+  /**
+   * The version that this transaction produces. A database's version numbers only ever increase.
+   */
   readonly version: number;
-  /** Size of the database with this transaction, in pages. */
+  /** The size of the database after this transaction, in pages. */
   readonly pageCount: number;
-  /** The database was larger before. */
+  /** True if the transaction made the database smaller. */
   readonly shrinks: boolean;
-  /** How many pages it has changed. */
+  /** The number of pages that the transaction changed. */
   readonly changedPages: number;
-  /** It deletes the database. */
+  /** True if the transaction deletes the database. */
   readonly deletes: boolean;
-  /** Each page once, in no particular order. For large transactions use `runsFrom`. */
+  /**
+   * The changed pages, each listed once, in no particular order. Use `runsFrom` for large
+   * transactions.
+   */
   readonly pages: readonly CapturedPage[];
   /**
-   * Where at most `count` of `pages` are, without the first `from` ones.
-   * @param buffer memory for pages that have to be read from the disk
+   * Returns the pages for one log entry of a large transaction: the numbers and memory locations of
+   * up to `count` changed pages, starting with the one at index `from`.
+   * @param buffer provides memory for pages that have to be read from disk
    */
   runsFrom(from: number, count: number, buffer: () => SharedArrayBuffer): PagesOfPart;
 }

@@ -1,6 +1,6 @@
 import { conflictCode } from '../../base/error-table.ts';
 
-// Constants of SQLite's C interface that the VFS uses (https://www.sqlite.org/rescode.html).
+// The constants of SQLite's C API that the VFS uses (https://www.sqlite.org/rescode.html).
 
 /** Result codes and extended result codes. */
 export const resultCode = {
@@ -21,19 +21,19 @@ export const resultCode = {
   busySnapshot: conflictCode,
   shortRead: 522,
   ioErrorWrite: 778,
-  /** A code of dqlite: IOERR | 40 << 8. */
+  /** dqlite's own extended result code for "not leader", equal to SQLITE_IOERR | (40 << 8). */
   notLeader: 10250,
-  /** A code of dqlite: IOERR | 41 << 8. */
+  /** dqlite's own extended result code for "leadership lost", equal to SQLITE_IOERR | (41 << 8). */
   leadershipLost: 10506,
 } as const;
 
-/** Locks of a database file, in the order in which a transaction takes them. */
+/** The lock levels of a database file, in the order that a transaction acquires them. */
 export const lockLevel = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 } as const;
 
-/** Bits of the flags that SQLite passes to xOpen. */
+/** Flags that SQLite passes to xOpen. */
 export const openFlag = { readWrite: 0x2, create: 0x4, mainDatabase: 0x100 } as const;
 
-/** Operation codes of xFileControl. */
+/** Opcodes for xFileControl. */
 export const fileControl = {
   pragma: 14,
   commitPhaseTwo: 22,
@@ -41,5 +41,5 @@ export const fileControl = {
   rollbackAtomic: 33,
 } as const;
 
-/** Bit of xDeviceCharacteristics: the file system can write several pages atomically. */
+/** The xDeviceCharacteristics flag for a file system that can write several pages atomically. */
 export const batchAtomic = 0x4000;

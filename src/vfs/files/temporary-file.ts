@@ -2,16 +2,23 @@ import type { ScratchFile } from '../backing/scratch-file.ts';
 import { resultCode } from './sqlite-codes.ts';
 import { chunkBytes, type TemporarySpace } from './temporary-space.ts';
 
-/** A part of a file that is not in memory. `counted`: it counts for the limit of the space. */
+/**
+ * Marks a chunk that is on disk rather than in memory. Only a `counted` chunk is charged to the
+ * limit for temporary data.
+ */
 type OnDisk = 'counted' | 'uncounted';
 
 /**
- * A temporary file of SQLite: a journal, a temporary database, or the data of a large sort. Only one SQL connection uses it. The
- * content is in chunks outside of the WebAssembly memory. Chunks for which there is no memory are in a scratch file, at the same offsets.
+ * One of SQLite's temporary files: a journal, a temporary database, or the data of a large sort. It
+ * is private to one SQL connection. The contents are stored in chunks outside the WebAssembly
+ * memory, and chunks that do not fit in memory spill to a scratch file at the same offsets.
  */
 export class TemporaryFile {
   readonly #space: TemporarySpace;
-  /** Undefined: never written. */
+  /**
+   * The file's contents, in fixed-size chunks. Each element is the chunk's bytes, a marker that the
+   * chunk is on disk, or undefined if it was never written.
+   */
   #chunks: (Uint8Array | OnDisk | undefined)[] = [];
   #scratch: ScratchFile | undefined;
   #sizeBytes = 0;
@@ -66,7 +73,7 @@ export class TemporaryFile {
     this.#sizeBytes = Math.min(this.#sizeBytes, sizeBytes);
     const kept = Math.ceil(this.#sizeBytes / chunkBytes);
     for (const chunk of this.#chunks.splice(kept)) this.#give(chunk);
-    // When the file grows again, the bytes behind its old end must be zero.
+    // Zero the bytes past the new end, in case the file grows again.
     const last = this.#chunks[kept - 1];
     if (last instanceof Uint8Array) last.fill(0, this.#sizeBytes - (kept - 1) * chunkBytes);
     this.#scratch?.truncate(this.#sizeBytes);
@@ -85,7 +92,10 @@ export class TemporaryFile {
     else if (chunk === 'counted') this.#space.give(chunkBytes);
   }
 
-  /** Undefined: there is no capacity for another chunk. */
+  /**
+   * Returns the chunk at `index`, allocating it if necessary, or undefined if there is no space for
+   * it.
+   */
   #chunkFor(index: number): Uint8Array | OnDisk | undefined {
     this.#chunks[index] ??= this.#newChunk();
     return this.#chunks[index];

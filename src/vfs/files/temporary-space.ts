@@ -1,52 +1,68 @@
 import type { ScratchFile } from '../backing/scratch-file.ts';
 
-/** The unit in which memory is counted: a part of a temporary file, and a page of WebAssembly memory. */
+/**
+ * The unit in which temporary space is accounted. It is the size of one chunk of a temporary file,
+ * and also of one page of WebAssembly memory.
+ */
 export const chunkBytes = 65_536;
 
-/** Counts in chunks, in shared memory. */
+/** A count of chunks, in shared memory. */
 type Count = Int32Array;
 
-/** What the engines on all threads use together, and what one engine has of it. */
+/**
+ * Counters of the temporary space in use, in chunks. `all` is the total for the SQLite instances
+ * (engines) on all threads, and `own` is one engine's share of it.
+ */
 export interface SharedUse {
   readonly all: Count;
-  /** A thread may end in the middle of a statement. Then this is subtracted from `all`. */
+  /**
+   * The temporary space used by this SQLite instance alone. It is tracked so that it can be
+   * subtracted from `all` if the instance's thread exits in the middle of a statement.
+   */
   readonly own: Count;
 }
 
-/** For the first engine, or for another one that shares the limit with `others`. */
+/**
+ * Creates the counters of temporary space for one SQLite instance. If `others` is given, the new
+ * instance shares its total, and therefore its limit, with the instance that `others` belongs to.
+ */
 export function newUse(others?: SharedUse): SharedUse {
   return { all: others?.all ?? newCount(), own: newCount() };
 }
 
-/** The thread of an engine has ended: it holds nothing any more. */
+/**
+ * Subtracts the temporary space that one SQLite instance was using from the shared total. Call this
+ * after the instance's thread has exited.
+ */
 export function endUse({ all, own }: SharedUse): void {
   Atomics.sub(all, 0, Atomics.exchange(own, 0, 0));
 }
 
-/** Why there is no capacity for temporary data. These are names of errors. */
+/** The name of the error that explains why there is no room for temporary data. */
 export type TemporaryRefusal = 'temporaryMemoryFull' | 'temporaryDiskFull' | 'memoryLimit';
 
-/** How a space keeps the files for which there is no memory. */
+/** Controls how temporary files spill to disk when they do not fit in memory. */
 export interface FilesOnDisk {
-  /** The number of chunks that may be in memory. */
+  /** The maximum number of chunks in memory. */
   readonly memoryChunks: number;
   readonly open: () => ScratchFile;
   /**
-   * Whether a statement runs that writes to a database. What such a statement needs is limited only by the disk: it depends on the size of the
-   * database.
+   * Returns true while a statement that writes to a database is running. The temporary data of such
+   * a statement grows with the size of the database, and is therefore limited only by disk space.
    */
   readonly isWriting: () => boolean;
 }
 
 /**
- * Limits what statements take for temporary tables, sorting, journals and long values. The engines on all threads share the limit.
+ * Limits the space that statements use for temporary tables, sorting, journals and large values.
+ * The limit is shared by the engines on all threads.
  */
 export class TemporarySpace {
   readonly limitBytes: number;
-  /** Undefined: all files are in memory. */
+  /** How temporary files spill to disk. If undefined, they always stay in memory. */
   filesOnDisk: FilesOnDisk | undefined;
   readonly #use: SharedUse;
-  /** Chunks of this engine's files. */
+  /** The number of chunks that this engine's files have in memory. */
   #inMemory = 0;
   #refusal: TemporaryRefusal | undefined;
 
@@ -55,17 +71,20 @@ export class TemporarySpace {
     this.#use = use;
   }
 
-  /** What all engines use. */
+  /** The temporary space in use by the SQLite instances on all threads. */
   get usedBytes(): number {
     return Atomics.load(this.#use.all, 0) * chunkBytes;
   }
 
-  /** See `FilesOnDisk`. */
+  /**
+   * The function that creates a scratch file on disk, or undefined if temporary files must stay in
+   * memory.
+   */
   get openScratchFile(): (() => ScratchFile) | undefined {
     return this.filesOnDisk?.open;
   }
 
-  /** Reserves memory. Returns false when the limit does not allow it. */
+  /** Reserves memory. Returns false if that would exceed the limit. */
   take(sizeBytes: number): boolean {
     const chunks = Math.ceil(sizeBytes / chunkBytes);
     const before = Atomics.add(this.#use.all, 0, chunks);
@@ -79,14 +98,22 @@ export class TemporarySpace {
     return false;
   }
 
-  /** Gives back what `take` has reserved. */
+  /** Releases memory reserved by `take`. */
   give(sizeBytes: number): void {
     const chunks = Math.ceil(sizeBytes / chunkBytes);
     Atomics.sub(this.#use.own, 0, chunks);
     Atomics.sub(this.#use.all, 0, chunks);
   }
 
-  /** Says where the next chunk of a file has to be, and reserves its place. Undefined: there is no capacity. */
+  /**
+   * Reserves space for a temporary file's next chunk, and returns where the chunk must be stored:
+   * - `memory`: in memory.
+   * - `counted`: on disk, and charged to the limit for temporary data.
+   * - `uncounted`: on disk, and exempt from the limit because the statement is writing to a
+   *   database.
+   *
+   * Returns undefined if there is no room.
+   */
   takeForFile(): 'memory' | 'counted' | 'uncounted' | undefined {
     const { filesOnDisk } = this;
     if (filesOnDisk === undefined || this.#inMemory < filesOnDisk.memoryChunks) {
@@ -100,18 +127,18 @@ export class TemporarySpace {
     return this.take(chunkBytes) ? 'counted' : undefined;
   }
 
-  /** A file does not need a chunk in memory any more. */
+  /** Releases one of a file's in-memory chunks. */
   giveMemory(): void {
     this.#inMemory--;
     this.give(chunkBytes);
   }
 
-  /** Something has failed for this reason. */
+  /** Records why temporary data could not be stored, so that `takeRefusal` can report it later. */
   refuse(reason: TemporaryRefusal): void {
     this.#refusal = reason;
   }
 
-  /** Why the last request was refused. The next call returns undefined. */
+  /** Returns and clears the reason why the last request was refused. */
   takeRefusal(): TemporaryRefusal | undefined {
     const refusal = this.#refusal;
     this.#refusal = undefined;

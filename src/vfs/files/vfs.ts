@@ -6,20 +6,24 @@ import { fileControl, openFlag, resultCode } from './sqlite-codes.ts';
 import { TemporaryFile } from './temporary-file.ts';
 import type { TemporarySpace } from './temporary-space.ts';
 
-/** The answer to a pragma that this server handles instead of SQLite. */
+/** The result of a pragma that this server handles instead of SQLite. */
 export interface PragmaAnswer {
   readonly code: number;
-  /** The value of the only row, or the error message. Undefined: no row. */
+  /** The value of the single result row, or the error message. Undefined if there is no row. */
   readonly text?: string;
 }
 
 /**
- * The letters "expe". With the pragma "experimental_pragma_20251114" SQLite announces each write transaction, so its answer must
- * be quick.
+ * The ASCII bytes "expe" as a little-endian 32-bit integer. SQLite sends a pragma named
+ * "experimental_pragma_20251114" to the VFS at the start of every write transaction. Comparing the
+ * first four bytes of the name with this value is a cheap way to recognize and ignore it.
  */
 const announcement = 0x65707865;
 
-/** Called for every pragma on a main database when SQLite compiles it. Return undefined to let SQLite handle the pragma. */
+/**
+ * Called when SQLite compiles any pragma on a main database. Returning undefined lets SQLite handle
+ * the pragma.
+ */
 export type PragmaHandler = (
   file: MainFile,
   name: string,
@@ -27,12 +31,13 @@ export type PragmaHandler = (
 ) => PragmaAnswer | undefined;
 
 /**
- * The virtual file system (VFS) through which SQLite reads and writes databases. Each method from `open` on implements the
- * VFS method of that name (https://www.sqlite.org/vfs.html). Its pointers are addresses in the engine's memory, and `file` is
- * the address of the `sqlite3_file` structure. The methods return SQLite's result codes.
+ * The virtual file system (VFS) through which SQLite reads and writes databases. Each method from
+ * `open` onward implements the VFS method of the same name (https://www.sqlite.org/vfs.html) and
+ * returns an SQLite result code. Pointers are addresses in the engine's memory, and `file` is the
+ * address of the `sqlite3_file` structure.
  *
- * The main database of an SQL connection is a `MainFile`, with pages from the page store. Every other file is a
- * `TemporaryFile`.
+ * The main database of an SQL connection is a `MainFile`, backed by the page store. Every other
+ * file is a `TemporaryFile`.
  */
 export class Vfs {
   readonly temporarySpace: TemporarySpace;
@@ -42,9 +47,9 @@ export class Vfs {
   readonly #mainFiles = new Map<number, MainFile>();
   readonly #temporaryFiles = new Map<number, TemporaryFile>();
   #memory: LinearMemory | undefined;
-  /** While SQLite opens an SQL connection: the database that it is for. */
+  /** The database for which SQLite is currently opening a connection, if any. */
   #opening: PagedDatabase | undefined;
-  /** The main file that SQLite has opened last. */
+  /** The main file that SQLite opened most recently. */
   #opened: MainFile | undefined;
 
   constructor(temporarySpace: TemporarySpace, deviceCharacteristics: number) {
@@ -52,18 +57,21 @@ export class Vfs {
     this.deviceCharacteristics = deviceCharacteristics;
   }
 
-  /** Sets the engine's memory. Call it once, before SQLite calls any method. */
+  /** Sets the engine's memory. Must be called once, before SQLite calls any method. */
   attach(memory: LinearMemory): void {
     this.#memory = memory;
   }
 
-  /** A connection has the write lock of its database. */
+  /** True if any connection holds its database's write lock. */
   get isWriting(): boolean {
     for (const { writing } of this.#mainFiles.values()) if (writing) return true;
     return false;
   }
 
-  /** Calls `open`, in which SQLite opens an SQL connection to `database`. Returns the connection's main file. */
+  /**
+   * Runs `open`, which must make SQLite open a connection to `database`, and returns that
+   * connection's main file.
+   */
   opening(database: PagedDatabase, open: () => void): MainFile | undefined {
     this.#opening = database;
     this.#opened = undefined;
@@ -75,7 +83,10 @@ export class Vfs {
     }
   }
 
-  /** Closes all files and releases their locks. Call it when the engine has failed and is not used any more. */
+  /**
+   * Closes all files and releases their locks. Call this when the engine has failed and will not be
+   * used again.
+   */
   abandon(): void {
     for (const file of this.#mainFiles.values()) file.abandon();
     for (const file of this.#temporaryFiles.values()) file.close();
@@ -88,7 +99,8 @@ export class Vfs {
       this.#temporaryFiles.set(file, new TemporaryFile(this.temporarySpace));
       return resultCode.ok;
     }
-    // SQLite opens another main database only for an ATTACH statement, which is not supported.
+    // Reject a main database that the server did not ask for. SQLite opens one only to ATTACH a
+    // file, which is not supported.
     if (this.#opening === undefined) return resultCode.cannotOpen;
     this.#opened = new MainFile(this.#opening);
     this.#opening = undefined;
@@ -96,7 +108,11 @@ export class Vfs {
     return resultCode.ok;
   }
 
-  /** For a main database the result is the name that the client has opened: `PRAGMA database_list` shows it. */
+  /**
+   * Implements xFullPathname. While a connection is being opened, the "path" is the database name
+   * that the client requested, which is what `PRAGMA database_list` then shows. Any other name is
+   * copied unchanged.
+   */
   fullPathname(name: number, capacity: number, target: number): number {
     const { bytes } = this.#attached();
     const length = this.#opening?.name.length ?? bytes.indexOf(0, name) - name;
@@ -163,7 +179,8 @@ export class Vfs {
       case fileControl.pragma:
         return this.#pragma(main, argument);
       default: {
-        // Other connections see no page before the transaction ends. So all its writes are atomic anyway.
+        // Batch-atomic writes need no extra work. Other connections see no pages until the
+        // transaction ends, so all of its writes are atomic anyway.
         const batch =
           operation >= fileControl.beginAtomic && operation <= fileControl.rollbackAtomic;
         return batch ? resultCode.ok : resultCode.notFound;
@@ -171,7 +188,10 @@ export class Vfs {
     }
   }
 
-  /** `argument` points to three `char *`: for the answer, the pragma's name, and its argument or NULL. */
+  /**
+   * Handles SQLITE_FCNTL_PRAGMA. `argument` points to an array of three `char *`: the result, the
+   * pragma's name, and its argument or NULL.
+   */
   #pragma(main: MainFile, argument: number): number {
     if (this.onPragma === undefined) return resultCode.notFound;
     const memory = this.#attached();

@@ -10,34 +10,47 @@ import { Frames, frameAt, framesPerSlab, type OnGivenBack, placeOf, slabOf } fro
 import { PageMemory } from './page-memory.ts';
 import type { WrittenPlaces } from './transaction-buffer.ts';
 
-/** Pages that leave the memory together when it is full. */
+/** The number of pages evicted at a time when the pool is full. */
 const evictedTogether = 256;
 
-/** The disk and the process around a `BufferPool`. */
 export interface BufferPoolDependencies {
-  /** Absent: the pages of large transactions stay in memory. */
+  /**
+   * Creates a temporary file for the pages of a large transaction. If absent, such pages stay in
+   * memory.
+   */
   readonly createSpillFile?: () => SpillFile;
-  /** For pages that a start leaves in the log. Absent: it leaves none. */
+  /**
+   * Gives access to the pages of large transactions that stay in the Raft log at startup instead of
+   * being loaded. If undefined, all such pages are loaded into memory.
+   */
   readonly logAccess?: LogAccess;
   readonly onGivenBack?: OnGivenBack | undefined;
 }
 
-/** Slabs of an SQL thread that become a part of the pool. */
+/** The transfer of an SQL thread's slabs (blocks of page memory) to the buffer pool. */
 export interface Adoption {
-  /** A slot for the page at this index of `places`. */
+  /**
+   * Allocates a buffer pool slot for one of the pages that the SQL thread wrote, and returns it.
+   * `places` lists where those pages are, and `at` is the page's index in that list.
+   */
   take(places: WrittenPlaces, at: number): number;
-  /** Call it once at the end: all frames that were not taken are free. */
+  /**
+   * Frees the page frames in the transferred memory that `take` did not claim. Must be called
+   * exactly once, after the last `take`.
+   */
   end(): void;
 }
 
 /**
- * The pages of all databases. Only the main thread takes and gives slots. A page that has a `PageSource` may leave the memory when there are
- * more than `mostFrames`. Others stay.
+ * The buffer pool that holds the pages of all databases. Each page is identified by a slot number,
+ * which only the main thread allocates and frees. When more than `mostFrames` pages are in memory,
+ * those that have a copy on disk (a `PageSource`) can be evicted. All others stay in memory.
  */
 export class BufferPool extends PageMemory {
   /**
-   * Whether another thread runs a statement. Such a thread may not know the frames into which pages have come since the statement began. It
-   * reads them from the checkpoint, so the file must stay open.
+   * Returns true if an SQL thread is running a statement, in which case the checkpoint file must
+   * stay open. That thread may not know about pages loaded into memory since its statement started,
+   * and reads them from the file instead.
    */
   isReadElsewhere: () => boolean = () => false;
   readonly deps: BufferPoolDependencies;
@@ -50,46 +63,52 @@ export class BufferPool extends PageMemory {
     this.deps = deps;
   }
 
-  /** Slots in use. */
+  /** The number of slots in use. */
   get livePages(): number {
     return this.slots.count;
   }
 
-  /** Pages in use that are only in memory. */
+  /** The number of live pages that exist only in memory. */
   get dirtyPages(): number {
     return this.slots.count - this.sources.pageCount;
   }
 
-  /** Pages in use that are in memory. */
+  /** The number of live pages that are in memory. */
   get residentPages(): number {
     return this.frames.count - this.frames.freeCount;
   }
 
-  /** Memory of all slabs, with their free frames. */
+  /** The memory of all slabs, including their free frames. */
   get reservedBytes(): number {
     return this.frames.count * pageBytes;
   }
 
-  /** Undefined: the checkpoint is not open, and no page needs it. */
+  /** The open checkpoint. If undefined, no page depends on one. */
   get checkpoint(): CheckpointSource | undefined {
     return this.#checkpoint;
   }
 
-  /** Pages can be in this file from now on. Before, `closeCheckpoint` must have been called for another one. */
+  /**
+   * Starts using `file` as a page source. Any previous checkpoint must have been closed with
+   * `closeCheckpoint`.
+   */
   openCheckpoint(file: PageFile, release: () => void): CheckpointSource {
     const fill = (slot: number, page: Uint8Array): void => void this.newFrame(slot, page);
     this.#checkpoint = new CheckpointSource(file, { sources: this.sources, fill }, release);
     return this.#checkpoint;
   }
 
-  /** Pages that are only in the checkpoint are lost. */
+  /** Closes the checkpoint. Pages that exist only in the checkpoint are lost. */
   closeCheckpoint(): void {
     this.#checkpoint?.close();
     this.#checkpoint = undefined;
     this.frames.dropSpares();
   }
 
-  /** Makes a spill file. Close it when all pages are added, or none will come. Undefined: that is impossible. */
+  /**
+   * Creates a spill file, or returns undefined if that is not possible. The caller must close it
+   * once it has no more pages to add.
+   */
   openSpill(): Spill | undefined {
     const id = this.sources.freeId();
     const { createSpillFile } = this.deps;
@@ -97,10 +116,15 @@ export class BufferPool extends PageMemory {
     return new TransactionSource(this.sources, id, createSpillFile());
   }
 
-  /** An SQL thread could not read the page of this slot from its source. Tells it to try again, or that the page is lost. */
+  /**
+   * Called when an SQL thread cannot read a slot's page from disk. Tries to load the page on the
+   * main thread, and then wakes the SQL thread, which either retries or finds that the page is
+   * lost.
+   */
   tryAgain(slot: number): void {
     try {
-      // A page that came from another server is in memory then, where the thread finds it.
+      // If the page can be recovered from another server, this call leaves it in memory, where the
+      // SQL thread will find it.
       this.page(slot);
     } catch (error) {
       if (!(error instanceof LostPageError)) throw error;
@@ -110,7 +134,10 @@ export class BufferPool extends PageMemory {
     Atomics.notify(answers, 0);
   }
 
-  /** Lets up to `count` pages leave the memory if there are too many. Returns false when nothing is left to do. */
+  /**
+   * Evicts up to `count` pages if the pool is over its limit. Returns false if there was nothing to
+   * do.
+   */
   evictSurplus(count = evictedTogether): boolean {
     const surplus = this.residentPages - this.mostFrames;
     const evicts = surplus > 0 && this.#mayEvict();
@@ -119,12 +146,19 @@ export class BufferPool extends PageMemory {
     return evicts;
   }
 
-  /** The main thread refuses no page: see `PageStore.capacity`. */
+  /**
+   * Always returns true. On the main thread, limits are enforced through `PageStore.capacity`
+   * instead.
+   */
   hasCapacityForPage(): boolean {
     return true;
   }
 
-  /** @param mayWait whether the thread waits for a non-resident page. Otherwise a PageFault is thrown, unless the source is quick */
+  /**
+   * Returns the contents of a slot's page, loading it from disk if necessary.
+   * @param mayWait whether to block on a disk read. If false, a `PageFault` is thrown instead,
+   * unless the disk is known to be fast
+   */
   page(slot: number, mayWait = true): Uint8Array {
     const frame = this.slots.frameOf(slot);
     if (frame !== 0) return this.frames.page(frame);
@@ -134,24 +168,30 @@ export class BufferPool extends PageMemory {
     return this.frames.page(this.newFrame(slot, source.read(slot)));
   }
 
-  /** Resolves a PageFault: see `CheckpointSource.fetch`. */
+  /**
+   * Loads the page that caused a `PageFault` without blocking, along with up to `count` - 1 pages
+   * that follow it in the checkpoint file.
+   */
   async fetch(slot: number, count: number): Promise<void> {
     await this.#checkpoint?.fetch(slot, count);
   }
 
-  /** The same as `page` for somebody who reads whole databases: a non-resident page does not come into memory. */
+  /**
+   * Like `page`, but does not load a non-resident page into the pool. Meant for scans of whole
+   * databases.
+   */
   readUncached(slot: number): Uint8Array {
     const frame = this.slots.frameOf(slot);
     return frame === 0 ? this.#sourceOf(slot).read(slot) : this.frames.page(frame);
   }
 
-  /** The same for somebody who can do without the page. Undefined: this server has lost it. */
+  /** Like `readUncached`, but best-effort. Returns undefined if this server has lost the page. */
   tryRead(slot: number): Uint8Array | undefined {
     const frame = this.slots.frameOf(slot);
     return frame === 0 ? this.sources.of(slot)?.tryRead(slot) : this.frames.page(frame);
   }
 
-  /** The page stays in memory while its slot is in use, until it gets a source. */
+  /** Returns true if the page has no copy on disk, and therefore cannot be evicted yet. */
   isOnlyInMemory(slot: number): boolean {
     return this.slots.frameOf(slot) !== 0 && this.slots.sourceOf(slot) === noSource;
   }
@@ -164,8 +204,9 @@ export class BufferPool extends PageMemory {
   }
 
   /**
-   * Copies the pages of these slots to `target`, one behind the other. Slot 0 stands for zeros. Undefined: it is done. Otherwise others can use
-   * the thread while pages are read.
+   * Copies the pages of these slots to `target`, one after another. Slot 0 stands for a page that
+   * was never written, and yields zeros. Returns a promise if some pages are read asynchronously,
+   * or undefined if the copy is already complete.
    */
   copyTo(target: Uint8Array, slots: readonly number[]): Promise<unknown> | undefined {
     const reads: Promise<void>[] = [];
@@ -185,14 +226,17 @@ export class BufferPool extends PageMemory {
     return reads.length === 0 ? undefined : Promise.all(reads);
   }
 
-  /** The page of a slot is in this block of a spill file now, and leaves the memory. Nobody may read it at present. */
+  /**
+   * Records that a slot's page has been written to `block` of a spill file, and frees its frame. No
+   * thread may be reading the page.
+   */
   moveTo(spill: Spill, slot: number, block: number, checksum: number): void {
     if (!this.isOnlyInMemory(slot)) return;
     spill.add(slot, block, checksum);
     this.freeFrame(slot);
   }
 
-  /** Takes over slabs that an SQL thread has filled, and its spill file. */
+  /** Takes ownership of the slabs that an SQL thread has filled, and of its spill file. */
   adopt(slabs: readonly (SharedArrayBuffer | undefined)[], spill?: Spill): Adoption {
     const { frames, slots } = this;
     const indexes = slabs.map((slab) => (slab === undefined ? undefined : frames.adopt(slab)));
@@ -213,7 +257,9 @@ export class BufferPool extends PageMemory {
       },
       end: () => {
         spill?.close();
-        // As many as have come: so their memory serves the next ones, and V8 has nothing to free.
+        // If the pool is now over its limit, evict up to as many pages as the SQL thread handed
+        // over. Their memory can then be reused for the next pages rather than left to V8's garbage
+        // collector.
         this.evictSurplus(slabs.length * framesPerSlab);
         for (let frame = slabs.length * framesPerSlab; frame > 0; frame--) {
           if (taken[frame] === 0 && indexes[slabOf(frame)] !== undefined) frames.give(here(frame));
@@ -230,7 +276,7 @@ export class BufferPool extends PageMemory {
     if (this.#mayEvict()) this.eviction.evict(evictedTogether);
   }
 
-  /** Some pages are on the disk, and need no memory. */
+  /** Returns true if some pages are on disk, and so could be evicted. */
   #mayEvict(): boolean {
     return this.#checkpoint !== undefined || this.sources.pageCount > 0;
   }
@@ -241,7 +287,10 @@ export class BufferPool extends PageMemory {
     return source;
   }
 
-  /** Whether one read can bring both pages, and has to. */
+  /**
+   * Returns true if `slot` is non-resident and directly follows `before` on disk, so that one read
+   * can fetch both.
+   */
   #isReadAfter(slot: number, before: number): boolean {
     const { slots } = this;
     const isSameSource = slots.sourceOf(slot) === slots.sourceOf(before);

@@ -13,31 +13,49 @@ import {
 import type { NodeBlocks } from '../versions/page-map.ts';
 import { placeOf, Slab, type SlabChange, slabOf } from './frames.ts';
 
-/** What another thread has to learn of the main thread's pages before it reads a version. */
+/**
+ * The updates to the main thread's page memory that another thread must apply before it reads a
+ * version.
+ */
 export interface PageChanges {
   readonly slabs: readonly SlabChange[];
-  /** New groups of slots. */
+  /**
+   * The groups of slots (see `SlotGroup`) that have been added to the slot table since the last
+   * update.
+   */
   readonly groups: readonly SharedGroup[];
-  /** Memory of new blocks of nodes. */
+  /**
+   * The blocks of shared memory that have been added since the last update to hold page map nodes.
+   * A page map is the tree that maps a version's page numbers to slots.
+   */
   readonly nodes: readonly SharedArrayBuffer[];
-  /** Memory for pages that the thread writes. */
+  /** Spare memory for the pages that the thread writes. */
   readonly spares: readonly SharedArrayBuffer[];
-  /** The word of this thread in `Eviction.readers`. */
+  /**
+   * A shared integer in which the SQL thread announces the frame that it is reading, so that the
+   * main thread does not reuse that frame. See `Eviction.readers`.
+   */
   readonly reader: Int32Array;
   readonly sources: SharedSources;
-  /** The descriptor of a file for pages that the thread writes. Undefined: they stay in memory. */
+  /**
+   * The descriptor of the spill file for the pages that the thread writes. If undefined, they stay
+   * in memory.
+   */
   readonly spill: number | undefined;
 }
 
-/** How a thread reads the sources of pages. */
+/** The operations that a thread needs to read from page sources. */
 export interface PageReading extends LogReading {
-  /** Tells the main thread that this thread cannot read the page of a slot: see `BufferPool.tryAgain`. */
+  /**
+   * Notifies the main thread that this thread cannot read a slot's page. See `BufferPool.tryAgain`.
+   */
   readonly ask: (slot: number) => void;
 }
 
 /**
- * The pages of the main thread, as an SQL thread reads them. Pages that are not in memory come from their source, and do not come into
- * memory: so a statement that reads a whole database drives nobody else's pages out.
+ * An SQL thread's read access to the main thread's pages. Non-resident pages are read from their
+ * source without being cached, so a statement that scans a whole database does not evict other
+ * pages.
  */
 export class SharedPages {
   readonly #reading: PageReading;
@@ -63,7 +81,8 @@ export class SharedPages {
     this.#log.memory = sources.logRuns;
     this.#reader = reader;
     this.#sources = sources;
-    // A source of this statement may have the id that another one had before.
+    // Invalidate the read-ahead buffer. It is tagged with the id of the file that it was read from,
+    // and since the last update that id may have been reassigned to a different file.
     this.#sourceOfRun = noSource;
     for (const { index, slab } of slabs) {
       while (this.#slabs.length <= index) this.#slabs.push(undefined);
@@ -73,7 +92,10 @@ export class SharedPages {
     for (const memory of nodes) this.#nodes.push(new Int32Array(memory));
   }
 
-  /** The 4096 bytes of a slot. When you ask for another page, they may change. @throws LostPageError */
+  /**
+   * Returns the 4096 bytes of a slot. They are only valid until another page is requested.
+   * @throws LostPageError
+   */
   page(slot: number): Uint8Array {
     const group = this.#groups[groupOf(slot)];
     if (group === undefined) throw new RangeError(`there is no slot ${slot}`);
@@ -83,7 +105,9 @@ export class SharedPages {
       const slab = frame === 0 ? undefined : this.#slabs[slabOf(frame)];
       if (slab !== undefined) {
         Atomics.store(this.#reader, 0, frame);
-        // The frame may have another page by now, or another slab may have its number: one that this thread does not know.
+        // Now that the frame is protected from reuse, check that it still holds this page. It may
+        // have been given to a different page just before. The frame number may even refer to a new
+        // slab by now, while this thread still has the old one.
         const isSame = Atomics.load(group.frames, at) === frame;
         if (isSame && slab.slots[placeOf(frame)] === slot) return slab.page(placeOf(frame));
       }
@@ -92,19 +116,25 @@ export class SharedPages {
     }
   }
 
-  /** Undefined: look again. */
+  /**
+   * Reads a page from disk. Returns undefined if the page has moved or the main thread had to be
+   * asked for help, in which case the caller must look up the slot again.
+   */
   #fromSource(group: SlotGroup, slot: number): Uint8Array | undefined {
     const sources = this.#sources;
     assert(sources !== undefined, 'a thread follows the main thread before it reads');
     const place = group.loadPlace(indexIn(slot));
     const answers = Atomics.load(sources.answers, 0);
     const page = this.#read(sources, place) ?? this.#read(sources, place);
-    // A source closes only after its last page has got another place. So look at the source first.
+    // The order of the next two loads matters. Normally, a file is closed only after all of its
+    // pages have moved elsewhere. So if the file is found to be closed, and the page's location is
+    // then found to be unchanged, the page is lost.
     const isClosed = Atomics.load(sources.kinds, place.source) === sourceKind.closed;
     const { block, checksum, source } = group.loadPlace(indexIn(slot));
     const hasMoved =
       source !== place.source || block !== place.block || checksum !== place.checksum;
-    // Also when a page was read: the id of the source may have gone to another one.
+    // If the page has moved, retry even if the read succeeded. The old file may have been closed
+    // and its id reused, in which case the data came from the wrong file.
     if (hasMoved) return undefined;
     if (page !== undefined) return page;
     if (isClosed) throw new LostPageError();
@@ -113,7 +143,10 @@ export class SharedPages {
     return undefined;
   }
 
-  /** Undefined: the block has other content, at least when it was read. The next call reads it again. */
+  /**
+   * Reads a page from disk. Returns undefined if the block does not have the expected contents. The
+   * read-ahead buffer is then discarded, so that the next call reads from the disk again.
+   */
   #read(sources: SharedSources, { block, checksum, source }: PagePlace): Uint8Array | undefined {
     const { checksum: checksumOf, read } = this.#reading;
     const kind = Atomics.load(sources.kinds, source);
@@ -131,12 +164,13 @@ export class SharedPages {
   }
 }
 
-/** Pages that are read at once: 128 KiB. */
+/** The number of pages to read ahead (128 KiB). */
 const longestRun = 32;
 
 /**
- * The last pages that a thread has read from a file. A thread that needs a page behind the last one probably needs those that follow, too. The
- * operating system does not see this, because all threads read from one open file.
+ * A thread's read-ahead buffer. When a thread reads two consecutive pages, it probably needs the
+ * following pages too. The kernel's own read-ahead cannot detect this pattern, because all threads
+ * share one file descriptor and their reads are interleaved.
  */
 class FileRun {
   readonly #pages = Buffer.alloc(longestRun * pageBytes);
@@ -144,7 +178,10 @@ class FileRun {
   #count = 0;
   #last = 0;
 
-  /** The content of a block, as it was when it was read. Undefined: it lies behind the end of the file. */
+  /**
+   * Returns a block's contents as of when it was read, or undefined if it is past the end of the
+   * file.
+   */
   page(
     block: number,
     read: (target: Uint8Array, offset: number) => number,
@@ -161,7 +198,7 @@ class FileRun {
     return this.#count === 0 ? undefined : this.#pages.subarray(at, at + pageBytes);
   }
 
-  /** Call it when another file may be open, or pages of the file may have changed. */
+  /** Invalidates the buffer. Call this when the file or its pages may have changed. */
   forget(): void {
     this.#count = 0;
   }

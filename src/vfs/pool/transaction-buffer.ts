@@ -5,37 +5,49 @@ import { noSource } from '../backing/slot-table.ts';
 import { Frames, framesPerSlab } from './frames.ts';
 import { framesOfTransaction, PageMemory } from './page-memory.ts';
 
-/** The only source of an SQL thread. */
+/** The source id of the spill file, which is an SQL thread's only page source. */
 const spillFileId = 1;
 
-/** Where an SQL thread has left the pages of a transaction. */
+/** The locations of the pages that a transaction wrote on an SQL thread. */
 export interface WrittenPlaces {
-  /** The frame of each page, counted over the slabs. 0: the page is in the spill file. */
+  /**
+   * For each page, the number of the memory frame that holds it, or 0 if the page is in the spill
+   * file. Frames are numbered consecutively across all of the thread's slabs.
+   */
   readonly frames: Int32Array;
-  /** For each page a block of the spill file and a checksum. Undefined: the file has no pages. */
+  /**
+   * Two numbers for each page: its block in the spill file, and its checksum. Undefined if nothing
+   * was spilled.
+   */
   readonly spilled: Uint32Array | undefined;
 }
 
 /**
- * The pages that an SQL thread writes. Those of a large transaction go to a spill file. The main thread makes the file, and keeps it and the
- * slabs when the transaction has ended: so the pages need not be copied.
+ * Holds the pages that an SQL thread writes, spilling those of a large transaction to a file. The
+ * main thread creates that file, and adopts both it and the slabs when the transaction ends, so the
+ * pages never have to be copied.
  */
 export class TransactionBuffer extends PageMemory {
-  /** Undefined: all pages stay in memory. */
+  /**
+   * The file that receives pages when the buffer is full. If undefined, all pages stay in memory.
+   */
   spillFile: ScratchFile | undefined;
   readonly #checksum: (page: Uint8Array) => number;
   readonly #page = Buffer.alloc(pageBytes);
   #nextBlock = 0;
   #nextSlab = 0;
 
-  /** @param allFrames the size of the main thread's memory */
+  /**
+   * @param allFrames the size of the main thread's buffer pool, in pages. This buffer's own limit
+   * is derived from it
+   */
   constructor(allFrames: number, checksum: (page: Uint8Array) => number) {
     super(new Frames());
     this.mostFrames = framesOfTransaction(allFrames);
     this.#checksum = checksum;
   }
 
-  /** The spill file has pages. */
+  /** True if any pages have been spilled. */
   get spills(): boolean {
     return this.#nextBlock > 0;
   }
@@ -43,12 +55,15 @@ export class TransactionBuffer extends PageMemory {
   page(slot: number): Uint8Array {
     const frame = this.slots.frameOf(slot);
     if (frame !== 0) return this.frames.page(frame);
-    // The frames are for pages that the thread writes.
+    // Do not cache the page, since the frames are reserved for pages being written.
     this.spillFile?.read(this.#page, this.slots.blockOf(slot) * pageBytes);
     return this.#page;
   }
 
-  /** False: the disk is full. */
+  /**
+   * Returns whether another page may be written, spilling some pages to disk first if memory is
+   * full. Returns false only if that fails because the disk is full.
+   */
   hasCapacityForPage(): boolean {
     return !this.isFull() || this.spillFile === undefined || this.freeSome();
   }
@@ -58,7 +73,7 @@ export class TransactionBuffer extends PageMemory {
     return this.runsOf(slots);
   }
 
-  /** For `BufferPool.adopt`. */
+  /** Returns the locations of these slots' pages, for `BufferPool.adopt`. */
   placesOf(slots: readonly number[]): WrittenPlaces {
     const frames = new Int32Array(slots.length);
     const spilled = this.spills ? new Uint32Array(2 * slots.length) : undefined;
@@ -71,7 +86,10 @@ export class TransactionBuffer extends PageMemory {
     return { frames, spilled };
   }
 
-  /** Gives all slabs away, in their order, and the spill file if it has pages. Begins anew. */
+  /**
+   * Hands the buffer's memory over to the caller and resets the buffer. Returns all slabs, in
+   * order. If the spill file holds any pages, the buffer stops using that as well.
+   */
   handOver(): (SharedArrayBuffer | undefined)[] {
     if (this.spills) this.spillFile = undefined;
     this.#nextBlock = 0;
@@ -79,7 +97,7 @@ export class TransactionBuffer extends PageMemory {
     return this.frames.handOver();
   }
 
-  /** Forgets the pages in the spill file. */
+  /** Discards the pages in the spill file. */
   emptySpillFile(): void {
     if (this.spills) this.spillFile?.truncate(0);
     this.#nextBlock = 0;
@@ -89,7 +107,7 @@ export class TransactionBuffer extends PageMemory {
     if (this.slots.sourceOf(slot) !== noSource) this.slots.setPlace(slot, noSource, 0, 0);
   }
 
-  /** Writes the pages of one slab to the spill file. Returns false when that is impossible. */
+  /** Spills the pages of one slab. Returns false if they could not be written. */
   protected freeSome(): boolean {
     const { slabs } = this.frames;
     const index = this.#nextSlab % slabs.length;
@@ -100,8 +118,9 @@ export class TransactionBuffer extends PageMemory {
     const pages = new Uint8Array(slab.memory, 0, framesPerSlab * pageBytes);
     if (this.spillFile?.write(pages, first * pageBytes) !== true) return false;
     this.#nextBlock += framesPerSlab;
-    // The frame that is given last is taken first. So the next pages, too, get their frames in rising order, and whoever takes the
-    // transaction over can read them in few pieces.
+    // Free the frames in reverse order. The allocator reuses the most recently freed frame first,
+    // so the next pages then get ascending frames again. That keeps them contiguous, so that the
+    // main thread can later read the transaction in a few large runs.
     for (let place = framesPerSlab - 1; place >= 0; place--) {
       const slot = slab.slots[place] ?? 0;
       if (slot === 0) continue;

@@ -7,7 +7,7 @@ import type {
 import { claimedPageCount } from '../page-one.ts';
 import type { PageMemory } from '../pool/page-memory.ts';
 
-/** A transaction whose pages lie in the memory of a page store. It makes no copy of them. */
+/** A transaction that refers to its pages in the page store's memory, without copying them. */
 export class CapturedTransaction implements SpeculativeTransaction {
   readonly database: PagedDatabase;
   readonly version: number;
@@ -15,7 +15,7 @@ export class CapturedTransaction implements SpeculativeTransaction {
   readonly shrinks: boolean;
   /** The numbers of the changed pages. */
   readonly numbers: readonly number[];
-  /** Their slots. */
+  /** The buffer pool slots that hold the changed pages, in the same order as `numbers`. */
   readonly slots: readonly number[];
   readonly #memory: PageMemory;
 

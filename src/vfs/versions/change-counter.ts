@@ -3,20 +3,23 @@ export interface Counter {
 }
 
 /**
- * Gives each version of a database a number of its own. SQLite's pager reads this number as the change counter on page 1.
+ * Gives each version of a database a unique number, which SQLite's pager reads as the change
+ * counter on page 1.
  *
- * When the counter has not changed since the last transaction, the pager keeps the pages in its cache. So two versions must
- * never have the same number. The counter that is stored in page 1 does not guarantee that: when speculative transactions are
- * dropped, other transactions use the same stored counters again. Therefore the VFS never shows the stored counter.
+ * The pager keeps its cache if the counter is unchanged since its last transaction, so no two
+ * versions may have the same number. The counter stored in page 1 does not guarantee that, because
+ * after speculative transactions are dropped, later transactions reuse the same stored values. The
+ * VFS therefore never exposes the stored counter.
  *
- * The number has 32 bits. It starts again at 0 after 2^32 transactions, as SQLite's own counter does.
+ * Like SQLite's own counter, the number has 32 bits and wraps around after 2^32 transactions.
  */
 export class ChangeCounter implements Counter {
   #last = 0;
 
   /**
-   * The number for the next version: one more than that of the head. The pager of the writer has already written the same
-   * number to its own page 1, so it can keep its cache, too.
+   * Returns the change counter for the next version, which is one more than that of the newest
+   * version. SQLite increments the counter in the same way when it commits, so the connection that
+   * wrote the version finds the value that it expects and keeps its page cache.
    */
   next(): number {
     this.#last = (this.#last + 1) >>> 0;

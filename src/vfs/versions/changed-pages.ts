@@ -1,16 +1,19 @@
 import type { PageStore } from '../page-store.ts';
 import { entriesPerNode, type Tree } from './page-map.ts';
 
-/** Where pages and their births are. */
+/** The parts of the store that hold pages and record which version created them. */
 type PageNumbers = Pick<PageStore, 'memory' | 'nodes'>;
 
-/** A page that a version has, and an earlier version had not. Slot 0: the page was never written. */
+/**
+ * A page that differs from an earlier version, and the buffer pool slot that holds its contents.
+ * Slot 0 means that the page was never written.
+ */
 export interface ChangedSlot {
   readonly page: number;
   readonly slot: number;
 }
 
-/** The numbers of these pages: see `changedSlots`. */
+/** Like `changedSlots`, but yields only the page numbers. */
 export function* changedPages(
   { memory, nodes }: PageNumbers,
   version: Tree & { readonly pageCount: number },
@@ -20,8 +23,10 @@ export function* changedPages(
 }
 
 /**
- * The pages that have changed after version `since` of the same database, in order. Parts of the tree that are older are not
- * looked at: the time depends on how much has changed, not on the size of the database. The version must be pinned.
+ * Yields the pages of `tree` that changed after version number `since` of the same database, in
+ * page order. Subtrees of the page map that have not changed since then are skipped, so the cost
+ * depends on how much has changed, not on the size of the database. The version that `tree` belongs
+ * to must be pinned.
  */
 export function* changedSlots(
   { memory, nodes }: PageNumbers,
@@ -35,7 +40,8 @@ export function* changedSlots(
       const page = first + index * span;
       if (page > tree.pageCount) return;
       const child = nodes.get(node, index);
-      // The slots of a negative entry have all come with the same version.
+      // A negative entry stands in for a whole leaf node. It means that the leaf's pages are in
+      // consecutive slots starting at `-child`, all created by the same version.
       if (child < 0) yield* memory.slots.birthOf(-child) > since ? row(page, -child) : [];
       else if (level > 1 && child !== 0) yield* visit(child, level - 1, page);
       else if (level > 1) yield* holes(page, Math.min(page + span - 1, tree.pageCount));
@@ -46,7 +52,10 @@ export function* changedSlots(
   yield* visit(tree.root, tree.levels, 0);
 }
 
-/** Whether `changedPages` would have this page. Looks only at the way to it. */
+/**
+ * Returns whether `page` has changed after version number `since`. This is cheaper than
+ * `changedPages`, because it only follows the path to that one page in the page map.
+ */
 export function hasChanged(
   { memory, nodes }: PageNumbers,
   tree: Tree & { readonly pageCount: number },

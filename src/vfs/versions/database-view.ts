@@ -15,7 +15,10 @@ import { CapturedTransaction } from './captured-transaction.ts';
 import { slotOf, type Tree } from './page-map.ts';
 import { Version } from './version.ts';
 
-/** A version as a message to another thread. The sender keeps it pinned until that thread has done with it. */
+/**
+ * A version in a form that can be sent to another thread. The sender keeps it pinned until that
+ * thread is done with it.
+ */
 export interface SharedVersion extends Tree {
   readonly number: number;
   readonly pageCount: number;
@@ -24,52 +27,62 @@ export interface SharedVersion extends Tree {
   readonly capacity: PageCapacity;
 }
 
-/** Transactions that a thread has made, ready to become versions of the database. All memory is shared. */
+/**
+ * The transactions that an SQL thread has committed, ready to be published as versions of the
+ * database. All their memory is shared.
+ */
 export interface WrittenPages {
-  /** Slabs with the pages. */
+  /** The slabs that hold the pages. */
   readonly slabs: readonly (SharedArrayBuffer | undefined)[];
   readonly transactions: readonly WrittenTransaction[];
-  /** The number of the version on which the first one was made. */
+  /** The number of the version that the first transaction is based on. */
   readonly base: number;
-  /** Some pages are in the spill file of the thread. */
+  /** True if some pages are in the thread's spill file. */
   readonly spills: boolean;
-  /** On the main thread: this file. */
+  /** The thread's spill file. The main thread fills in this field. */
   readonly spill?: Spill | undefined;
 }
 
 export interface WrittenTransaction extends WrittenPlaces {
   readonly pages: Int32Array;
   readonly pageCount: number;
-  /** The command that replicates the transaction. Undefined: it goes into the log in parts, which are encoded one after the other. */
+  /**
+   * The Raft command that replicates the transaction. Undefined if the transaction is split into
+   * several log entries, which are encoded one at a time later.
+   */
   readonly command: Uint8Array | undefined;
   readonly deletion: boolean;
 }
 
-/** A transaction in the memory of its thread. */
+/** A transaction whose pages are still in its thread's memory. */
 interface OwnTransaction extends Omit<WrittenTransaction, keyof WrittenPlaces> {
   readonly slots: readonly number[];
 }
 
-/** The pages that an SQL thread writes, and their limits. */
+/** An SQL thread's storage for written pages, and the limits on it. */
 export interface ThreadStore extends WriteStore {
   readonly memory: TransactionBuffer;
 }
 
-/** @param checksum of pages in spill files */
+/**
+ * Creates an SQL thread's storage for the pages that it writes.
+ * @param checksum computes the checksum of a page in a spill file
+ */
 export function threadStore(
   limits: PageStoreLimits,
   checksum: (page: Uint8Array) => number,
 ): ThreadStore {
   const forCopies = new PageStore(limits);
-  // The main thread decides whether a statement may write.
+  // A store only accepts writes while `leading` is set. Set it permanently, because it is the main
+  // thread that checks leadership and decides whether a statement may write.
   forCopies.leading = true;
   const memory = new TransactionBuffer(limits.cachedPages ?? limits.allPages, checksum);
   return { limits, memory, leading: true, forCopies };
 }
 
 /**
- * A database of the main thread on another thread, which is shown one version at a time. Statements that have begun keep the
- * version on which they began.
+ * An SQL thread's view of a database that the main thread owns. It exposes one version at a time,
+ * but statements that are already running keep the version that they started on.
  */
 export class DatabaseView implements PagedDatabase {
   readonly name: string;
@@ -89,11 +102,12 @@ export class DatabaseView implements PagedDatabase {
     this.#shared = shared;
   }
 
-  /** Transactions begin on this version from now on. */
+  /** Sets the version that new transactions start on. */
   show(version: SharedVersion): void {
     const { number, pageCount, counter, schemaEpoch, capacity } = version;
     this.#shown = new Version(number, version, pageCount, counter);
-    // Pages that do not fit into the memory of this thread go to the disk.
+    // If the thread has a spill file, memory does not limit the transaction, because pages that do
+    // not fit go to disk.
     const isUnlimited = this.store.memory.spillFile !== undefined;
     const unlimited = Number.POSITIVE_INFINITY;
     this.#capacity = isUnlimited
@@ -119,7 +133,10 @@ export class DatabaseView implements PagedDatabase {
     return this.writer !== undefined;
   }
 
-  /** That of the main thread when the version was shown. */
+  /**
+   * How many pages a transaction may add and change, as reported by the main thread with the last
+   * version passed to `show`.
+   */
   get capacity(): PageCapacity {
     return this.#capacity;
   }
@@ -129,7 +146,7 @@ export class DatabaseView implements PagedDatabase {
     return pageOne === undefined ? 0 : schemaCookieOf(pageOne);
   }
 
-  /** The main thread has pinned the version. */
+  /** Does nothing, because the main thread has already pinned the version. */
   pin(): void {}
 
   unpin(): void {}
@@ -153,7 +170,10 @@ export class DatabaseView implements PagedDatabase {
     return this.#publish(new Map([[1, slot]]), 1, true);
   }
 
-  /** The pages that were written since the last call. Their memory belongs to the caller, and so does the spill file if it has some of them. */
+  /**
+   * Returns the pages written since the last call. The caller takes ownership of their memory, and
+   * of the spill file if it holds any of them.
+   */
   takeWritten(): WrittenPages | undefined {
     const { memory } = this.store;
     const written = this.#written;
@@ -171,7 +191,7 @@ export class DatabaseView implements PagedDatabase {
     return { slabs: memory.handOver(), transactions, base, spills };
   }
 
-  /** Forgets what was written. */
+  /** Discards the written pages. */
   dropWritten(): void {
     this.store.memory.emptySpillFile();
     if (this.#written.length > 0) this.store.memory.handOver();
@@ -196,7 +216,8 @@ export class DatabaseView implements PagedDatabase {
       pages: Int32Array.from(numbers),
       slots: own.slots,
       pageCount,
-      // Encoded here, so that the main thread does not have to copy the pages.
+      // Encode the Raft command on this thread, so that the main thread does not have to copy the
+      // pages.
       command: isWhole ? encodeFrames(this.name, transaction.pages, sharedBytes) : undefined,
       deletion,
     });
@@ -208,13 +229,14 @@ function sharedBytes(size: number): Buffer {
   return Buffer.from(new SharedArrayBuffer(size));
 }
 
-/** A version that this thread has made on top of one of the main thread's. */
+/** A version that this thread has created on top of one from the main thread. */
 class OwnVersion extends Version {
   /** The slots of the changed pages, in this thread's memory. */
   readonly slots: ReadonlyMap<number, number>;
 
   constructor(before: Version, slots: ReadonlyMap<number, number>, pageCount: number) {
-    // SQLite has written the next counter to its own page 1, and keeps its cache for it.
+    // Give this version the previous change counter plus one. That is the value that SQLite wrote
+    // to page 1 when it committed, and any other value would make it discard its page cache.
     super(before.number + 1, before, pageCount, (before.counter + 1) >>> 0);
     this.slots = before instanceof OwnVersion ? new Map([...before.slots, ...slots]) : slots;
   }

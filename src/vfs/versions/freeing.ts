@@ -1,19 +1,28 @@
-/** So many pages are freed at once: about a tenth of a millisecond. */
+/** The number of pages freed per step, which takes about a tenth of a millisecond. */
 const pagesPerStep = 1024;
 
-/** Pages that no version needs any more. Freeing those of a large transaction at once would keep all clients waiting. */
+/**
+ * Incrementally frees pages that no version needs anymore. Freeing all pages of a large transaction
+ * at once would stall every client.
+ */
 export class Freeing {
   #waiting: { readonly things: readonly number[]; next: number; free(thing: number): void }[] = [];
 
-  /** Called when there is much to free: call `step` in this and later turns. Undefined: everything is freed at once. */
+  /**
+   * Called when pages have been queued for freeing. The callback must arrange for `step` to be
+   * called until `pending` is false. If undefined, everything is freed immediately instead of being
+   * queued.
+   */
   onPending: (() => void) | undefined;
 
-  /** There is more to free. */
+  /** True if there is more to free. */
   get pending(): boolean {
     return this.#waiting.length > 0;
   }
 
-  /** Calls `free` for each thing: now for a few, in later steps for many. */
+  /**
+   * Calls `free` for each item, immediately if there are few and in later steps if there are many.
+   */
   add(things: readonly number[], free: (thing: number) => void): void {
     if (this.onPending === undefined || things.length <= pagesPerStep) {
       for (const thing of things) free(thing);
@@ -23,7 +32,7 @@ export class Freeing {
     }
   }
 
-  /** Frees some. */
+  /** Frees the next batch. */
   step(): void {
     const [first] = this.#waiting;
     if (first === undefined) return;

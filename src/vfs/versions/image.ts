@@ -5,15 +5,21 @@ import type { PageStore } from '../page-store.ts';
 import { changedPages } from './changed-pages.ts';
 import type { Version } from './version.ts';
 
-/** The committed state at one moment: it stays while others write. It holds memory: release it. */
+/**
+ * A point-in-time view of the committed state, unaffected by later writes. It holds memory, so it
+ * must be released.
+ */
 export interface Image {
   readonly version: number;
   readonly pageCount: number;
-  /** Copies page `number` (from 1 on) to `target` at `offset`; zeros where nothing was ever written. */
+  /**
+   * Copies page `number` (starting at 1) to `target` at `offset`. A page that was never written is
+   * all zeros.
+   */
   copyPage(number: number, target: Uint8Array, offset: number): void;
   /**
-   * Copies these pages to `target`, one behind the other from `offset` on. Undefined: it is done. Otherwise some of them are read from a spill
-   * file first.
+   * Copies these pages contiguously to `target` at `offset`. Returns a promise if some have to be
+   * read from a spill file first, or undefined if the copy is already complete.
    */
   copyPages(
     numbers: readonly number[],
@@ -21,17 +27,22 @@ export interface Image {
     offset: number,
   ): Promise<unknown> | undefined;
   /**
-   * Where these pages are, if they stay in memory until `release`. Then another thread can copy them.
-   * @param areChanged they have changed since the last checkpoint. Others may leave the memory at any time when there is a checkpoint
+   * Returns the memory locations of these pages, so that another thread can copy them. That is only
+   * safe if the pages cannot be evicted before `release`, so this returns undefined if they might
+   * be.
+   * @param areChanged true if the pages have changed since the last checkpoint. Unchanged pages can
+   * be evicted at any time while there is a checkpoint
    */
   runsOf(numbers: readonly number[], areChanged: boolean): readonly PageRun[] | undefined;
-  /** The pages that are not the same as in `version`, an earlier committed version of this database. */
+  /**
+   * Returns the pages that differ from `version`, an earlier committed version of this database.
+   */
   changedSince(version: number): Iterable<number>;
-  /** Ends the pin. May be called more than once. */
+  /** Unpins the version. Safe to call more than once. */
   release(): void;
 }
 
-/** A `Database`, as an image reads it. */
+/** The part of `Database` that an image uses. */
 interface PinnableDatabase {
   readonly store: PageStore;
   readonly closed: boolean;
@@ -40,7 +51,7 @@ interface PinnableDatabase {
   slotOf(number: number, version: Version): number;
 }
 
-/** Pins a version. */
+/** Pins a version and returns an image of it. */
 export function imageOf(database: PinnableDatabase, version: Version): Image {
   const { memory } = database.store;
   database.pin(version);

@@ -2,19 +2,19 @@ import type { CapturedPage } from '../files/paged-database.ts';
 import { claimedPageCount } from '../page-one.ts';
 
 /**
- * The pages of committed transactions that follow each other, as if they were one transaction. A database that becomes shorter between them
- * would lose pages, so such a transaction does not fit.
+ * Merges the pages of consecutive committed transactions as if they were one. A transaction that
+ * shrinks the database cannot be merged, because it drops pages.
  */
 export class MergedChanges {
   readonly #pages = new Map<number, CapturedPage>();
   #pageCount: number;
 
-  /** @param pageCount the size of the database before */
+  /** @param pageCount the size of the database before the first transaction */
   constructor(pageCount: number) {
     this.#pageCount = pageCount;
   }
 
-  /** The newest content of each page. */
+  /** The latest contents of each page. */
   get pages(): readonly CapturedPage[] {
     return [...this.#pages.values()];
   }
@@ -24,7 +24,7 @@ export class MergedChanges {
     return this.#pageCount;
   }
 
-  /** Returns false if the transaction has to be applied by itself. */
+  /** Merges a transaction. Returns false if it has to be applied on its own. */
   add(pages: readonly CapturedPage[]): boolean {
     let highest = this.#pageCount;
     let pageOne: Uint8Array | undefined;

@@ -1,36 +1,47 @@
 import { assert } from '../../base/assert.ts';
 
 /*
- * The page map of a database is a tree of nodes that leads from a page's number to its slot in the buffer pool. A node has 256
- * entries of 32 bits; an entry of the lowest level is a slot, of the others a node; 0 is nothing. A version of the database is
- * the root of such a tree. A new version copies the nodes on the way to the pages that it changes, and shares all others. So a
- * version never changes, and any thread can read it without a lock.
+ * A database's page map is a copy-on-write radix tree from page numbers to slots in the buffer
+ * pool. Each node has 256 entries of 32 bits, which are slots in a leaf and nodes elsewhere, with 0
+ * meaning "none". A version of the database is the root of such a tree. A new version copies the
+ * nodes on the paths to the pages that it changes, and shares all others. Versions are therefore
+ * immutable, and any thread can read them without locking.
  *
- * A negative entry stands for a node of the lowest level whose slots follow each other. The entry is minus the first slot. After a start nearly
- * all pages have such slots, so the tree is small, and it is made quickly.
+ * A negative entry replaces a leaf whose slots are consecutive, and is the negated first slot.
+ * After startup nearly all pages have consecutive slots, which makes the tree small and quick to
+ * build.
  */
 
 const entryBits = 8;
 export const entriesPerNode = 2 ** entryBits;
 const entryMask = entriesPerNode - 1;
-/** The entries of a tree, by the number of its levels. */
+/** The number of pages that a page map can address, indexed by the number of levels in its tree. */
 const capacities = [0, 1, 2, 3, 4].map((levels) => entriesPerNode ** levels);
 
 const nodeBits = 10;
-/** Nodes of one block: 1 MiB. */
+/**
+ * Page map nodes are allocated in blocks of shared memory. This is the number of nodes per block,
+ * which makes a block 1 MiB.
+ */
 const nodesPerBlock = 2 ** nodeBits;
 const nodeMask = nodesPerBlock - 1;
 
-/** Blocks of nodes, as all threads see them. */
+/** The blocks of memory that hold the page map nodes. They are shared by all threads. */
 export type NodeBlocks = readonly Int32Array[];
 
-/** Where a version's tree begins. */
+/**
+ * A page map, which is the radix tree that maps one database version's page numbers to buffer pool
+ * slots. It is identified by its root node and its height.
+ */
 export interface Tree {
   readonly root: number;
   readonly levels: number;
 }
 
-/** The slot of a page, counted from 1. 0: the page was never written. `page` must lie within the size of the version. */
+/**
+ * Returns the slot of a page, or 0 if it was never written. `page` starts at 1, and must be within
+ * the size of the version.
+ */
 export function slotOf(blocks: NodeBlocks, { root, levels }: Tree, page: number): number {
   let node = root;
   for (let shift = (levels - 1) * entryBits; shift > 0; shift -= entryBits) {
@@ -44,17 +55,20 @@ function entry(blocks: NodeBlocks, node: number, index: number): number {
   return blocks[node >>> nodeBits]?.[((node & nodeMask) << entryBits) | index] ?? 0;
 }
 
-/** The nodes of all databases, in shared memory. Only the main thread changes them. */
+/** The page map nodes of all databases, in shared memory. Only the main thread modifies them. */
 export class PageNodes {
-  /** For `slotOf`. Another thread gets the memory of each block. */
+  /** The blocks to pass to `slotOf`. Other threads are sent the memory of each one. */
   readonly blocks: Int32Array[] = [];
-  /** The version of its database with which each node came. */
+  /** The database version that created each node. */
   readonly births: number[] = [];
   readonly #free: number[] = [];
-  /** Node 0 stands for nothing. */
+  /**
+   * The lowest node number that has never been allocated. It starts at 1, because node 0 is
+   * reserved to mean "none".
+   */
   #next = 1;
 
-  /** An empty node. */
+  /** Allocates an empty node. */
   take(version: number): number {
     const wasUsed = this.#free.length > 0;
     const node = this.#take(version);
@@ -63,7 +77,7 @@ export class PageNodes {
     return node;
   }
 
-  /** A copy of a node. */
+  /** Allocates a copy of a node. */
   copy(node: number, version: number): number {
     const copy = this.#take(version);
     const from = (node & nodeMask) << entryBits;
@@ -75,7 +89,7 @@ export class PageNodes {
     return copy;
   }
 
-  /** Takes a node back. No version may name it any more. */
+  /** Frees a node. No version may still refer to it. */
   give(node: number): void {
     this.#free.push(node);
   }
@@ -88,7 +102,7 @@ export class PageNodes {
     this.#block(node)[((node & nodeMask) << entryBits) | index] = value;
   }
 
-  /** Gives `count` entries from `index` on the values from `first` on. */
+  /** Sets `count` entries starting at `index` to consecutive values starting at `first`. */
   setRow(node: number, index: number, first: number, count: number): void {
     const block = this.#block(node);
     const start = ((node & nodeMask) << entryBits) | index;
@@ -112,13 +126,16 @@ export class PageNodes {
   }
 }
 
-/** Makes the tree of a new version out of the tree of the version before. */
+/**
+ * Builds the page map tree of a new database version from the previous version's tree, by
+ * copy-on-write.
+ */
 export class TreeChange implements Tree {
   root: number;
   levels: number;
-  /** Nodes that the new version has made. */
+  /** The nodes created by the new version. */
   readonly bornNodes: number[] = [];
-  /** What the version before had, and the new one has not. */
+  /** The nodes and slots of the previous version that the new one no longer uses. */
   readonly deadNodes: number[] = [];
   readonly deadSlots: number[] = [];
   readonly #nodes: PageNodes;
@@ -131,7 +148,7 @@ export class TreeChange implements Tree {
     this.levels = before.levels;
   }
 
-  /** Makes the tree high enough for this many pages. */
+  /** Adds levels until the tree can hold this many pages. */
   growTo(pageCount: number): void {
     while (pageCount >= (capacities[this.levels] ?? Number.POSITIVE_INFINITY)) {
       const top = this.#take();
@@ -141,7 +158,10 @@ export class TreeChange implements Tree {
     }
   }
 
-  /** Gives a page this slot. 0: the page lies beyond the new end. */
+  /**
+   * Maps a page to a slot. Pass slot 0 to unmap a page, which is done for pages past the new end of
+   * a database that has shrunk.
+   */
   put(page: number, slot: number): void {
     const leaf = this.#leafOf(page);
     const index = page & entryMask;
@@ -150,7 +170,7 @@ export class TreeChange implements Tree {
     this.#nodes.set(leaf, index, slot);
   }
 
-  /** The same for `count` pages that follow each other, and as many slots. */
+  /** Like `put`, but maps `count` consecutive pages to consecutive slots. */
   putEach(page: number, slot: number, count: number): void {
     for (let at = 0; at < count; ) {
       const leaf = this.#leafOf(page + at);
@@ -164,7 +184,9 @@ export class TreeChange implements Tree {
     }
   }
 
-  /** Gives `count` pages from `page` on the slots from `slot` on. These pages had no slots before. */
+  /**
+   * Maps `count` consecutive pages to consecutive slots. The pages must not have had slots before.
+   */
   putRow(page: number, slot: number, count: number): void {
     for (let at = 0; at < count; ) {
       at += this.#putWithoutLeaves(page + at, slot + at, count - at);
@@ -176,7 +198,11 @@ export class TreeChange implements Tree {
     }
   }
 
-  /** The same as long as the pages would fill new nodes of the lowest level. Returns how many pages have got their slots. */
+  /**
+   * The fast path of `putRow`. A run of pages that would fill a whole leaf is represented by a
+   * single negative entry in the parent node, so no leaf is allocated. Returns the number of pages
+   * mapped.
+   */
   #putWithoutLeaves(page: number, slot: number, count: number): number {
     if ((page & entryMask) !== 0) return 0;
     let parent = 0;
@@ -190,12 +216,16 @@ export class TreeChange implements Tree {
     return at;
   }
 
-  /** The node of the lowest level with this page, as one that this version has made. */
+  /** Returns the leaf for a page, copying the path to it so that this version owns it. */
   #leafOf(page: number): number {
     return this.#nodeOf(page, 0);
   }
 
-  /** The same for the level whose entries stand for 2 ** `lastShift` pages. */
+  /**
+   * Returns the node on the path to `page` in which each entry covers 2 ** `lastShift` pages, so a
+   * `lastShift` of 0 selects the leaf. Nodes along the path are copied as needed, so that this
+   * version may modify them.
+   */
   #nodeOf(page: number, lastShift: number): number {
     const nodes = this.#nodes;
     let node = this.#own(this.root);
@@ -217,7 +247,7 @@ export class TreeChange implements Tree {
     return node;
   }
 
-  /** The node itself if this version made it, else a copy. */
+  /** Returns the node itself if this version created it, and a copy otherwise. */
   #own(node: number): number {
     if (this.#nodes.births[node] === this.#version) return node;
     const copy = this.#nodes.copy(node, this.#version);
@@ -227,7 +257,7 @@ export class TreeChange implements Tree {
   }
 }
 
-/** Calls `onNode` and `onSlot` for everything that a tree consists of. */
+/** Calls `onNode` for every node and `onSlot` for every slot in a tree. */
 export function walk(
   nodes: PageNodes,
   tree: Tree,

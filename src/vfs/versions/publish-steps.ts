@@ -8,18 +8,26 @@ import type { Database } from './database.ts';
 import type { WrittenPages } from './database-view.ts';
 import type { VersionDraft } from './version-draft.ts';
 
-/** Pages that come into a new version between two turns of the event loop: well under a millisecond. */
+/**
+ * The number of pages added to a new version per event loop turn, which takes well under a
+ * millisecond.
+ */
 const pagesPerStep = 1024;
 
 /**
- * Makes a new head of a database. A large one takes several steps: others may run between them. Whoever stops before the end gives
- * everything back, and the database stays as it was. The transactions must be proposed in the turn of the last step.
+ * The steps that publish a new version of a database. A large version takes several steps, between
+ * which other work may run. Stopping early frees everything and leaves the database unchanged. The
+ * transactions must be proposed in the same event loop turn as the last step.
  */
 export type PublishSteps = Generator<undefined, readonly SpeculativeTransaction[]>;
 
 /**
- * Publishes transactions that another thread has made on top of the head. Pages of an older version would undo what others have written, unless
- * they were compared with those of the head (`isCompared`). @throws SQLite's "database is locked" if they were not
+ * Publishes the transactions that an SQL thread has run as new versions on top of the newest one.
+ * If they started from an older version, they could undo other sessions' writes. In that case they
+ * are only accepted if `isCompared` is true, meaning that the caller has checked that their pages
+ * do not conflict with those writes.
+ * @throws SQLite's "database is locked" if they started from an older version and `isCompared` is
+ * false
  */
 export function* publishWritten(
   database: Database,
@@ -39,7 +47,8 @@ export function* publishWritten(
       const { deletion, pageCount, pages } = transaction;
       draft = database.draft();
       for (let at = 0; at < pages.length; at++) {
-        // What is published must be proposed in the same turn.
+        // Yield periodically to let other work run, but not once one of the transactions has been
+        // published. A published transaction must be proposed to Raft in the same event loop turn.
         if (at > 0 && at % pagesPerStep === 0 && published.length === 0) yield undefined;
         draft.put(pages[at] ?? 0, adoption.take(transaction, at));
       }
@@ -55,8 +64,8 @@ export function* publishWritten(
 }
 
 /**
- * Replaces everything by the pages in these slots of the database's memory, from page 1 on. The slots belong to the database when all
- * steps are done.
+ * Replaces the contents of a database with the pages in `slots`, in page order. The database takes
+ * ownership of the slots once all steps have completed.
  */
 export function* publishContent(database: Database, slots: readonly number[]): PublishSteps {
   const draft = database.draft();
@@ -74,12 +83,15 @@ export function* publishContent(database: Database, slots: readonly number[]): P
   }
 }
 
-/** Refuses a transaction that the log cannot store, while nothing of it is proposed yet. */
+/** Rejects a transaction that the log has no room for, before any of it is proposed. */
 function checkRoom({ store }: Database, pages: number): void {
   if (!store.logHasRoomFor(pages)) throw DqliteError.of('diskFull');
 }
 
-/** Gives a database pages that stay in the checkpoint. Before, it has only its first page. */
+/**
+ * Populates a database with references to the pages in the checkpoint, without loading them. The
+ * database must initially have only its first page.
+ */
 export function* publishCheckpointed(
   database: Database,
   { pageCount, places }: CheckpointedDatabase,
@@ -88,7 +100,9 @@ export function* publishCheckpointed(
   const { memory } = database.store;
   const draft = database.draft();
   for (let from = 1; from <= pageCount; ) {
-    // A whole group of slots takes the least time, if its pages also fill nodes of the page map.
+    // End each step at a page number that is a multiple of `slotsPerGroup`. The next step can then
+    // allocate a whole group of slots at once, and its pages fill whole nodes of the page map,
+    // which is the fastest case for both.
     const end = Math.min(pageCount + 1, from - (from % slotsPerGroup) + slotsPerGroup);
     let page = endOfRow(places, from, end);
     const first = memory.slots.takeRow(
@@ -99,7 +113,7 @@ export function* publishCheckpointed(
     if (from === 1) draft.put(1, first);
     const second = Math.max(from, 2);
     if (page > second) draft.putRow(second, first + second - from, page - second);
-    // Pages that were never written are not in the file.
+    // Skip pages that were never written, since they are not in the file.
     while (page < end && places[2 * (page - 1)] === 0) page++;
     from = page;
     yield undefined;
@@ -107,11 +121,15 @@ export function* publishCheckpointed(
   return [database.publishDraft(draft, pageCount)];
 }
 
-/** The first page from `from` on that was never written, or `end`. `indexOf` is fast before V8 has optimized anything. */
+/**
+ * Returns the number of the first page at or after `from` that was never written (its block in
+ * `places` is 0), or `end` if there is none. This runs at startup, so it uses the built-in
+ * `indexOf`, which is fast even before V8 has optimized the calling code.
+ */
 function endOfRow(places: Uint32Array, from: number, end: number): number {
   const row = places.subarray(2 * (from - 1), 2 * (end - 1));
   let at = row.indexOf(0);
-  // A checksum may be 0, too.
+  // The odd indexes hold checksums, which may happen to be 0 too, so skip them.
   while (at % 2 === 1) at = row.indexOf(0, at + 1);
   return at < 0 ? end : from + at / 2;
 }

@@ -2,19 +2,29 @@ import type { PageStore } from '../page-store.ts';
 import { changedPages, hasChanged } from './changed-pages.ts';
 import type { Version } from './version.ts';
 
-/** Bits for 32 pages each, by the number of the first page divided by 32. They can go to another thread. */
+/**
+ * A sparse bitmap of pages, as 32-bit words keyed by page number divided by 32. It can be sent to
+ * another thread.
+ */
 export type TouchedWords = Map<number, number>;
 
-/** When others have changed more pages, it takes too long to look whether one of them was touched. */
+/**
+ * The maximum number of pages changed by other sessions that are checked for a conflict with this
+ * transaction. Checking more would take too long, so a conflict is assumed instead.
+ */
 const mostChangedPages = 10_000;
 
-/** Up to so many words, each touched page is looked up. That is faster than a walk through the changes, which reads whole nodes. */
+/**
+ * If the bitmap of touched pages has at most this many 32-bit words, conflicts are found by
+ * checking whether each touched page has changed. For so few pages, that is faster than listing all
+ * changed pages, which reads whole nodes of the page map.
+ */
 const mostWordsToLookUp = 32;
 
-/** The numbers of the pages that a statement or a transaction has read or written. */
+/** The set of pages that a statement or transaction has read or written. */
 export class TouchedPages {
   readonly words: TouchedWords;
-  /** Nobody knows which pages were touched, so all count. */
+  /** True if the touched pages are unknown, in which case every page counts as touched. */
   #isUnknown = false;
 
   constructor(words: TouchedWords = new Map()) {
@@ -25,7 +35,10 @@ export class TouchedPages {
     this.#addBits(page >>> 5, 1 << (page & 31));
   }
 
-  /** Adds what another thread has noted. Undefined: the thread could not tell. */
+  /**
+   * Adds the touched pages that another thread has recorded. Pass undefined if that thread could
+   * not report them, in which case every page counts as touched from now on.
+   */
   addAll(words: TouchedWords | undefined): void {
     if (words === undefined) this.#isUnknown = true;
     else for (const [at, bits] of words) this.#addBits(at, bits);
@@ -35,7 +48,10 @@ export class TouchedPages {
     return this.#isUnknown || ((this.words.get(page >>> 5) ?? 0) & (1 << (page & 31))) !== 0;
   }
 
-  /** The lowest touched page that has changed between the version with the number `since` and the later `version`. 0: there is none. */
+  /**
+   * Returns the lowest touched page that changed between version `since` and the later `version`,
+   * or 0 if there is none.
+   */
   firstChangedIn(
     store: Pick<PageStore, 'memory' | 'nodes'>,
     version: Version,
@@ -55,7 +71,7 @@ export class TouchedPages {
   #inOrder(): number[] {
     const pages: number[] = [];
     for (const [at, word] of this.words) {
-      // Each step takes the lowest bit that is set.
+      // Each iteration clears the lowest set bit.
       for (let bits = word; bits !== 0; bits &= bits - 1) {
         pages.push(at * 32 + 31 - Math.clz32(bits & -bits));
       }

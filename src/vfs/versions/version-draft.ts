@@ -4,23 +4,23 @@ import type { BufferPool } from '../pool/buffer-pool.ts';
 import { type PageNodes, type Tree, TreeChange } from './page-map.ts';
 import type { Version } from './version.ts';
 
-/** Where the pages and the page maps of all databases are. */
+/** The storage for the pages and page maps of all databases. */
 export interface DraftStore {
   readonly memory: BufferPool;
   readonly nodes: PageNodes;
 }
 
 /**
- * The next version of a database while it is made. A large transaction needs several turns of the event loop for it. Nobody sees the
- * pages before `Database.publishDraft`.
+ * The next version of a database while it is being built, which for a large transaction takes
+ * several event loop turns. Its pages are invisible until `Database.publishDraft`.
  */
 export class VersionDraft {
-  /** That of the version. */
+  /** The number of the new version. */
   readonly number: number;
   readonly tree: TreeChange;
   /** The numbers of the changed pages. */
   readonly numbers: number[] = [];
-  /** Their slots. */
+  /** The buffer pool slots that hold the changed pages, in the same order as `numbers`. */
   readonly slots: number[] = [];
   readonly #store: DraftStore;
   readonly #base: Tree;
@@ -28,7 +28,10 @@ export class VersionDraft {
   #highest = 0;
   #rowPages = 0;
 
-  /** @param base the version before this one */
+  /**
+   * @param base the previous version
+   * @param number the number of the new version
+   */
   constructor(store: DraftStore, base: Version, number: number) {
     this.#store = store;
     this.#base = base;
@@ -37,12 +40,12 @@ export class VersionDraft {
     this.tree = new TreeChange(store.nodes, base, number);
   }
 
-  /** Whether the draft follows this version. */
+  /** Returns true if the draft is based on this version. */
   follows({ root, levels }: Tree): boolean {
     return root === this.#base.root && levels === this.#base.levels;
   }
 
-  /** Gives a page a new content. The slot belongs to the draft from now on. Each page may come once. */
+  /** Sets the contents of a page, taking ownership of the slot. Each page may be set only once. */
   put(page: number, slot: number): void {
     this.#store.memory.slots.setBirth(slot, this.number);
     this.tree.growTo(page);
@@ -52,7 +55,7 @@ export class VersionDraft {
     if (page > this.#highest) this.#highest = page;
   }
 
-  /** The same for `count` pages that follow each other, and as many slots. */
+  /** Like `put`, but maps `count` consecutive pages to consecutive slots. */
   putEach(page: number, slot: number, count: number): void {
     const last = page + count - 1;
     this.#store.memory.slots.setBirths(slot, count, this.number);
@@ -65,7 +68,9 @@ export class VersionDraft {
     if (last > this.#highest) this.#highest = last;
   }
 
-  /** Gives new pages that follow each other slots that follow each other. They are not in `numbers` and `slots`. */
+  /**
+   * Maps consecutive new pages to consecutive slots, without listing them in `numbers` and `slots`.
+   */
   putRow(page: number, slot: number, count: number): void {
     const { memory } = this.#store;
     memory.slots.setBirths(slot, count, this.number);
@@ -75,12 +80,12 @@ export class VersionDraft {
     this.#rowPages += count;
   }
 
-  /** How many pages the version brings. */
+  /** The number of pages that this version adds to the store. */
   get newPages(): number {
     return this.slots.length + this.#rowPages;
   }
 
-  /** Gives a page a copy of this content. */
+  /** Sets a page to a copy of these contents. */
   copy({ content, number }: CapturedPage): void {
     const { memory } = this.#store;
     const slot = memory.take();
@@ -88,27 +93,31 @@ export class VersionDraft {
     this.put(number, slot);
   }
 
-  /** The size that the changed pages give to the database. */
+  /**
+   * The size of the database in this version, in pages. It is read from the header if page 1 has
+   * changed. Otherwise it is the previous size or the highest changed page number, whichever is
+   * larger.
+   */
   get pageCount(): number {
     const one = this.numbers.indexOf(1);
     const claimed = one < 0 ? 0 : claimedPageCount(this.#store.memory.page(this.slots[one] ?? 0));
     return claimed || Math.max(this.#basePages, this.#highest);
   }
 
-  /** Ends the draft with this size. */
+  /** Finalizes the draft with the given database size. */
   finish(pageCount: number): void {
     const last = Math.max(this.#basePages, this.#highest);
     this.tree.growTo(pageCount);
     for (let page = pageCount + 1; page <= last; page++) this.tree.put(page, 0);
   }
 
-  /** The version will never be published: gives the pages back. */
+  /** Abandons the draft and frees its pages. */
   discard(): void {
     for (const slot of this.slots) this.#store.memory.give(slot);
     this.forget();
   }
 
-  /** The version will never be published. Its pages belong to somebody else. */
+  /** Abandons the draft without freeing its pages, which the caller still owns. */
   forget(): void {
     for (const node of this.tree.bornNodes) this.#store.nodes.give(node);
     this.slots.length = 0;

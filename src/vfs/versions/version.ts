@@ -1,15 +1,15 @@
 import type { Tree } from './page-map.ts';
 
-/** One state of a database. It never changes. */
+/** An immutable state of a database. */
 export class Version implements Tree {
-  /** Versions of one database only grow. */
+  /** The version number. Each new version of a database gets a higher one. */
   readonly number: number;
   readonly root: number;
   readonly levels: number;
   readonly pageCount: number;
-  /** The change counter that SQLite's pagers see on this version. */
+  /** The change counter that SQLite's pagers see for this version. */
   readonly counter: number;
-  /** Leadership was lost: this version will never be committed. */
+  /** True if leadership was lost, so that this version will never be committed. */
   dropped = false;
   pinCount = 0;
 
@@ -22,18 +22,25 @@ export class Version implements Tree {
   }
 }
 
-/** What has lived from version `birth` on, and is no part of versions from `death` on. */
+/**
+ * The range of versions that contain an object such as a page: from `birth` up to, but not
+ * including, `death`.
+ */
 export interface Lifetime {
   readonly birth: number;
   readonly death: number;
 }
 
 /**
- * The pinned versions of a database, and what only they keep. A thing that is dead for new versions belongs to the newest pinned
- * version that still has it. When that version is unpinned, the thing goes to the next older one, or is free.
+ * Tracks a database's pinned versions and the objects that only they keep alive. An object that new
+ * versions no longer use is owned by the newest pinned version that contains it. When that version
+ * is unpinned, the object passes to the next older one, or is freed.
  */
 export class PinnedVersions<Thing> {
-  /** In the order of their numbers. */
+  /**
+   * The pinned versions, sorted by version number. `kept` lists the objects that each one is
+   * keeping alive.
+   */
   readonly #pins: { readonly version: Version; kept: Thing[] }[] = [];
 
   get size(): number {
@@ -44,7 +51,7 @@ export class PinnedVersions<Thing> {
     version.pinCount++;
     if (version.pinCount > 1) return;
     const pins = this.#pins;
-    // Nearly all pinned versions are new: search from the end.
+    // Search from the end, since nearly all pinned versions are recent.
     let at = pins.length;
     while (at > 0 && (pins[at - 1]?.version.number ?? 0) > version.number) at--;
     const pin = { version, kept: [] };
@@ -52,23 +59,31 @@ export class PinnedVersions<Thing> {
     else pins.splice(at, 0, pin);
   }
 
-  /** Returns what the version alone has kept until now. Offer each thing to `keep` again. */
+  /**
+   * Unpins a version. If that was its last pin, returns the objects that it was keeping alive. The
+   * caller must pass each of them to `keep`, since an older pinned version may still need it, and
+   * free it otherwise.
+   */
   unpin(version: Version): readonly Thing[] {
     version.pinCount--;
     if (version.pinCount > 0) return nothing;
     const pins = this.#pins;
-    // Each read unpins the newest version.
+    // Fast path for the common case, in which a read has just finished with the newest pinned
+    // version.
     if (pins.at(-1)?.version === version) return pins.pop()?.kept ?? nothing;
     const at = pins.findIndex((pin) => pin.version === version);
     return pins.splice(at, 1)[0]?.kept ?? nothing;
   }
 
-  /** True: a pinned version keeps the thing. False: the thing is free. */
+  /**
+   * Offers an object that new versions no longer use to the pinned versions. Returns true if one of
+   * them contains it and now keeps it alive, or false if it can be freed.
+   */
   keep(thing: Thing, { birth, death }: Lifetime): boolean {
     const pins = this.#pins;
     let at = pins.length - 1;
     while (at >= 0 && (pins[at]?.version.number ?? 0) >= death) at--;
-    // V8 takes a slow way for a negative index.
+    // Avoid a negative index, which sends V8 down a slow path.
     const pin = at < 0 ? undefined : pins[at];
     if (pin === undefined || pin.version.number < birth) return false;
     pin.kept.push(thing);

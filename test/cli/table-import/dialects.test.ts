@@ -19,7 +19,10 @@ const titles = [
 ];
 const footers = [['Closing balance', '1.300,00 EUR'], ['Total', '12'], ['Source: our own figures']];
 
-/** Makes a random table, writes it in a random dialect, and knows the flags that describe the file. */
+/**
+ * Generates a random table and writes it in a random dialect. Also returns the flags that describe
+ * the file.
+ */
 function randomFile(random) {
   const pick = (list) => list[random.int(0, list.length - 1)];
   const chance = (percent) => random.int(1, 100) <= percent;
@@ -35,12 +38,14 @@ function randomFile(random) {
   const texts = quoting === 'none' ? [...words, '"Open', '"Open'] : [...words, ...breaks];
   const negative = pick(['-#', '-#', '(#)', '#-']);
   const signed = (isNegative, amount) => (isNegative ? negative.replace('#', amount) : amount);
-  // Below a million, no integer shows by itself which mark separates the thousands.
+  // Limit some files to integers below a million. Those have at most one thousands separator, which
+  // the importer could also read as a decimal point.
   const maxDigits = pick([5, 8]);
   const kinds = {
     integer: (row) => {
       const size = random.int(1, 10 ** random.int(1, maxDigits));
-      // A column of nothing but (1) and (2) stays TEXT, as the manual says.
+      // Keep the first row positive. As documented, a column that has only values in parentheses,
+      // such as (1) and (2), is imported as TEXT.
       const isNegative = row > 0 && chance(30);
       return [BigInt(isNegative ? -size : size), signed(isNegative, grouped(String(size)))];
     },
@@ -94,11 +99,13 @@ function randomFile(random) {
     '--header': { header: true },
     '--encoding': { encoding },
   };
-  // A line of quoted empty cells is a row.
+  // A line of quoted empty cells counts as a row.
   const blank = types.map((type) => (type === 'integer' || type === 'real' ? null : ''));
   const gap = isPadded && quoting === 'all' ? [blank] : [];
   const rows = spread.flatMap((row) => (row.length === 0 ? gap : [row.map(([value]) => value)]));
-  // Without any other sign of the notation, 12.500 has a decimal point, as the manual says.
+  // As documented, the importer reads the dot in 12.500 as a decimal point unless another cell
+  // shows it to be a thousands separator (by containing a comma or two dots). If no cell does, pass
+  // the separator explicitly.
   const written = cells.flatMap((row) => row.filter(([value]) => typeof value !== 'string'));
   const lacksEvidence = thousands === '.' && !written.some(([, cell]) => /,|\..*\./.test(cell));
   const given = lacksEvidence ? { thousands } : {};
@@ -117,7 +124,8 @@ t.test(
       );
       let options = given;
       let result = await load(bytes, options);
-      // A wider footer could be a second table, so a question is the right answer to it.
+      // Count how many files import without flags. Leave out those with a footer wider than the
+      // table: it could be a second table, so the importer is right to ask for a flag.
       if (!hasWideFooter) ordinary++;
       if (!hasWideFooter && result.error === undefined) unaided++;
       while (result.error !== undefined) {
@@ -134,7 +142,8 @@ t.test(
         t.fail(`DIALECT_SEED=${seed}: ${shown}`, { diagnostic: false });
       }
     }
-    // A run that repeats one seed is too small for a ratio.
+    // More than 75% of the files must import without flags. Skip this check for fewer than 100
+    // seeds, which are too few for a meaningful ratio.
     t.ok(
       count < 100 || unaided > 0.75 * ordinary,
       `${unaided} of ${ordinary} files needed no flag`,

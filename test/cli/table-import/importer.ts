@@ -8,7 +8,7 @@ import { importTable } from '../../../src/cli/table-import/import-table.ts';
 import { bufferedText } from '../../support/buffered-text.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 
-/** A server, and one connection that imports into the table `t` of its database `app`. */
+/** Starts a server, and opens a connection that imports into table `t` of its database `app`. */
 export async function importerFor(t) {
   const folder = await temporaryDirectory(t);
   const { address } = await daemonFor(t);
@@ -23,7 +23,7 @@ export async function importerFor(t) {
     }
     return all;
   };
-  /** Returns what the import has said, or its error, and the table's names and rows. */
+  /** Runs an import. Returns its output or error, and the table's column names and rows. */
   const load = async (content, options = {}, schema = '') => {
     writeFileSync(path, content);
     const [out, err] = [new PassThrough(), new PassThrough()];

@@ -134,7 +134,8 @@ t.test('blank rows, rows of NULLs and a column named sep=; come back from CSV', 
       t.strictSame([got.names, got.rows], [names, rows], JSON.stringify([out, schema]));
     }
   }
-  // Without a table to compare with, the lines below could also be a header and a row.
+  // This file is ambiguous: its first line could be a `sep=` directive or a header. The import must
+  // ask for a flag, unless an existing table shows which it is.
   const doubtful = '"sep=;"\na;b\nc\n';
   t.match((await load(doubtful, { null: '' })).error, /--(skip|delimiter)/);
   t.strictSame((await load(doubtful, {}, 'CREATE TABLE t("sep=;")')).rows, [['a;b'], ['c']]);

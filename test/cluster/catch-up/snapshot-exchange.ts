@@ -8,14 +8,19 @@ import type { RaftStore } from '../../../src/raft/ports.ts';
 import type { Snapshot, Term } from '../../../src/raft/types.ts';
 import { hurriedClock } from '../../support/hurried-clock.ts';
 
-/** What a test changes in an exchange. */
+/** The ways in which a test can interfere with an exchange. */
 export interface Disturbance {
-  /** Sees each message of the leader, and may replace it. When it throws, the connection is cut. */
+  /**
+   * Called with each of the leader's messages, and may replace it. Throwing cuts the connection.
+   */
   readonly onMessage?: (message: SnapshotMessage) => SnapshotMessage;
   readonly use?: OwnPagesUse;
 }
 
-/** Sends a snapshot to a store, as two servers do. Returns what the store has, and the size of the pages that it lacked. */
+/**
+ * Sends a snapshot to a store, as one server would to another. Returns the received snapshot, and
+ * the total size of the pages that had to be sent because the store did not already have them.
+ */
 export async function exchange(
   { data, meta }: Snapshot,
   store: Pick<RaftStore, 'receiveSnapshot'>,

@@ -31,7 +31,10 @@ const idleMachine: StateMachine = {
   restore: async () => {},
 };
 
-/** Takes the place of Raft. The ticket of a question is its index in `questions`, and the test settles it. */
+/**
+ * Creates a fake Raft that only records each request in `questions`, leaving the test to supply the
+ * response. A request's ticket (its id) is its index in that array.
+ */
 function fakeRaft() {
   const questions: RaftQuestion[] = [];
   const requests: RaftRequests = {
@@ -44,7 +47,9 @@ function fakeRaft() {
   return { questions, requests };
 }
 
-/** The consensus of a leader, and the transitions that its machine has received. */
+/**
+ * Creates a leader's consensus object, and records the transitions that its state machine receives.
+ */
 function bench() {
   const { questions, requests } = fakeRaft();
   const transitions: Transition[] = [];

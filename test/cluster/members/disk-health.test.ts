@@ -72,12 +72,15 @@ t.test('a successor is a voter that answers and has nearly all committed entries
   t.end();
 });
 
-/** A leader whose disk is watched. The test sets the times of its disk and of its followers, and advances the clock. */
+/**
+ * Creates a leader whose disk is monitored. The test sets the latencies of its disk and its
+ * followers, and advances the clock.
+ */
 function watched(t: Test, slowForMs = 5000) {
   const clock = new VirtualClock();
   const world = {
     appendMs: 0.5,
-    /** Clients write, so each measurement is a little different. */
+    /** Whether clients are writing, in which case each latency measurement differs slightly. */
     writes: true,
     answerMs: 0.5,
     leads: true,

@@ -5,7 +5,11 @@ import { FingerprintCheck } from '../../../src/cluster/members/fingerprint-check
 import type { Report } from '../../../src/protocol/report.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
-/** Compares the sum `a` with those of the other members. `-`: a member does not answer. @returns what was logged, and done */
+/**
+ * Runs the check that compares database fingerprints (content hashes) between members. This
+ * server's fingerprint is 'a', and `others` holds those of the other members, with '-' for one that
+ * does not respond. Returns the resulting log messages and actions.
+ */
 async function compared(...others: readonly string[]): Promise<string[]> {
   const clock = new VirtualClock();
   const found: string[] = [];

@@ -12,7 +12,11 @@ const server = (id: number): Server => ({
   role: 'voter',
 });
 
-/** Members by their address: the formats that they know. Undefined: an older version. Members that are not there do not answer. */
+/**
+ * Sets up `MemberFormats` for a cluster of `count` servers. `members` maps each address to the
+ * storage format version that the member reports, or to undefined for an older release that reports
+ * none. Members that are not in the map do not respond.
+ */
 function setUp(members: Map<string, number | undefined>, count: number) {
   const clock = new VirtualClock();
   const world = { servers: Array.from({ length: count }, (_, at) => server(at + 1)), all: false };
@@ -30,7 +34,7 @@ function setUp(members: Map<string, number | undefined>, count: number) {
     },
   });
   formats.start();
-  /** Lets time pass, and all members answer. */
+  /** Advances the clock, and lets all members respond. */
   const pass = async (durationMs: number): Promise<void> => {
     const end = clock.now() + durationMs;
     while (clock.runNext(end));

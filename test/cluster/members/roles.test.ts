@@ -9,7 +9,9 @@ import type { Role, Server } from '../../../src/protocol/log.ts';
 import type { Change, Transition } from '../../../src/raft/events.ts';
 import type { RaftStatus } from '../../../src/raft/status.ts';
 
-/** A clock that the test advances. It has one timer: the manager never sets more. */
+/**
+ * A clock that the test advances. It supports a single timer, since the manager never sets more.
+ */
 class ManualClock implements Clock {
   #nowMs = 0;
   #due: { readonly at: number; readonly run: () => void } | undefined;
@@ -50,8 +52,9 @@ const leader = 1n as ServerId;
 const targets = { voters: 3, standbys: 3 };
 
 /**
- * Reads members from a text like "voter voter! standby@2w9". The first member leads. `-` means that the member does not
- * answer, `!` that it is lost, `@2` is its failure domain, `w9` is its weight, and `*` makes it a witness.
+ * Parses members from a string such as "voter voter! standby@2w9". The first member is the leader.
+ * `-` marks a member that does not respond, `!` a lost member and `*` a witness. `@2` sets the
+ * failure domain, and `w9` the weight.
  */
 function membersOf(text: string): MemberView[] {
   return text.split(' ').map((word, i) => {
@@ -79,7 +82,9 @@ function decide(text: string, wanted = targets): string {
   return `${change.member.id} ${change.role}${change.safe ? '' : ` unsafe: ${change.quorum}`}`;
 }
 
-/** Makes changes until none is left, and returns them. Changes of lost members succeed too. */
+/**
+ * Applies role changes until none remain, and returns them. Changes succeed even for lost members.
+ */
 function settle(text: string, wanted = targets): string[] {
   const changes: string[] = [];
   let members = membersOf(text);
@@ -288,8 +293,9 @@ t.test('a follower changes nothing', async (t) => {
 });
 
 /**
- * The role manager of a leader, with simulated members. Members in `silent` do not answer questions, members in `deaf` do
- * not acknowledge the log, and members in `refused` cannot get another role.
+ * Creates a leader's role manager with simulated members. Members in `silent` do not respond to
+ * requests, those in `deaf` do not acknowledge log entries, and role changes fail for those in
+ * `refused`.
  */
 function managed(t: Test, all: readonly Role[], state: Transition['state'] = 'leader') {
   const clock = new ManualClock();
@@ -313,7 +319,7 @@ function managed(t: Test, all: readonly Role[], state: Transition['state'] = 'le
     until: async (condition: () => boolean) => {
       while (!condition()) await new Promise((resolve) => setImmediate(resolve));
     },
-    /** One interval passes. */
+    /** Advances the clock by one interval. */
     round: async () => {
       await world.until(() => clock.waiting);
       clock.advance(1000);

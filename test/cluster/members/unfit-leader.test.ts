@@ -5,7 +5,9 @@ import { UnfitLeader } from '../../../src/cluster/members/unfit-leader.ts';
 import type { Transition } from '../../../src/raft/events.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
-/** A leader with simulated Raft. The test sets its place in the cluster, and whether transfers fail. */
+/**
+ * Creates a leader with a fake Raft. The test controls its Raft state, and whether transfers fail.
+ */
 function leader() {
   const clock = new VirtualClock();
   const world = {
@@ -14,7 +16,7 @@ function leader() {
     fails: false,
     stoppedBecause: undefined as string | undefined,
     place: { ready: true, transferring: false } as Partial<Transition>,
-    /** Changes the place of the server in the cluster. Resolves when `UnfitLeader` has handled the change. */
+    /** Changes the server's Raft state, and resolves once `UnfitLeader` has handled the change. */
     async become(change: Partial<Transition>): Promise<void> {
       world.place = { ...world.place, ...change };
       unfitLeader.placeChanged();

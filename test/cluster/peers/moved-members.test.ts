@@ -15,7 +15,9 @@ const server = (id: number, address = `10.0.0.${id}:9001`): Sender => ({
 });
 const [a, b, c] = [server(1), server(2), server(3)];
 
-/** What server 1 knows. `answers` are the servers that run, by address. */
+/**
+ * Sets up server 1's view of the cluster. `answers` holds the running servers, keyed by address.
+ */
 function worldWith(answers: Readonly<Record<string, Introduction>>, list: readonly string[] = []) {
   const clock = new TestClock();
   const asked: string[] = [];
@@ -99,7 +101,9 @@ t.test('without a leader, members are looked for in the list', async (t) => {
 t.test('a member that has got the old address of another is still where it was found', (t) => {
   const { moved } = worldWith({});
   moved.found(b.id, 'new:1');
-  // Server 3 has come back at the address of server 2. See `move` in src/raft/events.ts.
+  // The configuration now lists server 3 at server 2's old address, and server 2 at server 3's.
+  // Raft swaps them like this when server 3 restarts at server 2's address (see `move` in
+  // src/raft/events.ts).
   const [second, third] = [server(2, c.address), server(3, b.address)];
   moved.placeChanged(placeWith([a, second, third]));
   t.equal(moved.addressOf(second), 'new:1');

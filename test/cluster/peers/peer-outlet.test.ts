@@ -53,7 +53,10 @@ function noise(length: number, seed: number): Buffer {
   return Buffer.from(Array.from({ length }, () => random.int(0, 255)));
 }
 
-/** Writes until the kernel has no room. Returns all written bytes, and the last write, which is under way. */
+/**
+ * Writes until the kernel's buffer is full. Returns all bytes written, and the last write, which is
+ * still pending.
+ */
 function fill(outlet: PeerOutlet): { sent: Buffer[]; pending: { done: boolean } } {
   const sent: Buffer[] = [];
   for (;;) {
@@ -208,7 +211,8 @@ t.test('20000 writes that end at once do not call each other recursively', async
   const world = worldFor(t, { writeBytes: 1, queuedMessages: count + 1 });
   const to = { id: 2n as ServerId, address: peer.address };
   world.peers.send({ to, message: append(1, 8) });
-  // Wait until the first message is complete: the bytes of the others are counted from its end on.
+  // Wait for the first message to arrive in full, so that the expected length below can be computed
+  // from the bytes received so far.
   await until(() => peer.bytes().length > 40 && itemsIn(peer.bytes()).length === 1);
   for (let i = 0; i < count; i++) world.peers.send({ to, message: result(i) });
   const length = peer.bytes().length + count * encoded(result(1)).length;

@@ -19,7 +19,7 @@ import type { Sender, Transition } from '../../../src/raft/events.ts';
 import type { PeerMessage } from '../../../src/raft/messages.ts';
 import type { Server as Member, SnapshotData, SnapshotMeta } from '../../../src/raft/types.ts';
 
-/** A clock that the test advances. The turns of the event loop are real, because the sockets are real. */
+/** A clock that the test advances. Event loop turns are real, because the sockets are. */
 export class TestClock implements Clock {
   #now = 0;
   #timers: { at: number; run: () => void }[] = [];
@@ -119,7 +119,10 @@ export function worldFor(
   return { ...world, peers };
 }
 
-/** Makes `sender` a member and gives its connection to `Peers`. */
+/**
+ * Tells `Peers` that `sender` is a cluster member, and hands it `stream` as an incoming connection
+ * from that member.
+ */
 export function adopt(
   { peers }: World,
   stream: Readable,
@@ -130,7 +133,7 @@ export function adopt(
   peers.adopt(stream, sender, leftover);
 }
 
-/** The place of a server without a leader, in a cluster with these members. */
+/** Returns the Raft state of a server that has these members and knows no leader. */
 export function placeWith(members: readonly Sender[], state: Transition['state'] = 'follower') {
   const servers = members.map((member): Member => ({ ...member, role: 'voter' }));
   return {
@@ -154,8 +157,8 @@ export function dataOf(chunks: readonly Uint8Array[], sizeBytes?: number): Snaps
 }
 
 /**
- * Resolves when `done` returns true. Checks it in each turn of the event loop, because only the kernel knows when it
- * happens.
+ * Resolves when `done` returns true. It polls on every event loop turn, because the timing depends
+ * on the kernel.
  */
 export async function until(done: () => boolean): Promise<void> {
   const deadline = Date.now() + 20_000;
@@ -165,7 +168,10 @@ export async function until(done: () => boolean): Promise<void> {
   }
 }
 
-/** The recorded stream of a C server. `rest` are the bytes after CONNECT. */
+/**
+ * Loads the recorded bytes that a C dqlite server sent to a peer. The result has all of them in
+ * `all`, and those after the initial CONNECT request in `rest`.
+ */
 export function recording(name: string): {
   all: Buffer;
   id: bigint;
@@ -190,7 +196,7 @@ export interface Accepted {
   readonly bytes: () => Buffer;
 }
 
-/** A peer that accepts connections, and keeps the received bytes. */
+/** Starts a peer that accepts connections and records the bytes that it receives. */
 export async function listen(t: Test, host = '127.0.0.1', reading = true): Promise<Accepted> {
   const sockets: Socket[] = [];
   const chunks: Buffer[] = [];
@@ -253,12 +259,12 @@ export function encoded(message: WirePeerMessage): Buffer {
   return Buffer.concat(encodePeerMessage(message));
 }
 
-/** The kinds of the messages after CONNECT. */
+/** Returns the kinds of the messages after CONNECT. */
 export function messagesIn(bytes: Buffer): WirePeerMessage['kind'][] {
   return itemsIn(bytes).map(({ kind }) => kind) as WirePeerMessage['kind'][];
 }
 
-/** The messages and pieces of snapshots after CONNECT. */
+/** Returns the messages and snapshot chunks after CONNECT. */
 export function itemsIn(bytes: Buffer): NonNullable<ReturnType<PeerFramer['next']>>[] {
   const framer = new PeerFramer();
   framer.push(bytes.subarray(8 + 8 + bytes.readUInt32LE(8) * 8));
@@ -268,8 +274,8 @@ export function itemsIn(bytes: Buffer): NonNullable<ReturnType<PeerFramer['next'
 }
 
 /**
- * The messages, with zeros in the bytes that C servers leave undefined: the last word of an AppendEntries header, and 3
- * bytes in the header of each entry.
+ * Zeroes the bytes that C servers leave uninitialized: the last word of an AppendEntries header,
+ * and 3 bytes in each entry's header.
  */
 export function withoutGarbage(recorded: Buffer): Buffer {
   const bytes = Buffer.from(recorded);
@@ -292,12 +298,12 @@ export function withoutGarbage(recorded: Buffer): Buffer {
   return bytes;
 }
 
-/** Waits for some turns of the event loop. Bytes over loopback arrive in this time. */
+/** Waits for a few event loop turns, long enough for loopback traffic to arrive. */
 export async function turns(count = 20): Promise<void> {
   for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Advances the virtual clock slowly, so that answers over loopback arrive in time. */
+/** Advances the virtual clock in small steps, so that responses over loopback arrive in time. */
 export async function pass({ clock }: World, durationMs: number): Promise<void> {
   for (let passed = 0; passed < durationMs; passed += 250) {
     clock.advance(250);
@@ -305,7 +311,10 @@ export async function pass({ clock }: World, durationMs: number): Promise<void> 
   }
 }
 
-/** A `Dial` with one fake stream for each attempt to connect. The test emits `connect`. */
+/**
+ * Returns a `dial` function that creates a fake stream for each connection attempt. An attempt
+ * succeeds only when the test emits `connect` on its stream.
+ */
 export function dialling(): {
   dial: (address: string) => Duplex;
   streams: Duplex[];

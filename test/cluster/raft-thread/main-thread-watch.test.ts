@@ -2,7 +2,11 @@ import t from 'tap';
 import { MainThreadWatch } from '../../../src/cluster/raft-thread/main-thread-watch.ts';
 import { VirtualClock } from '../../sim/virtual-clock.ts';
 
-/** A watch with a limit of a second, over a main thread that the test plays. */
+/**
+ * Creates a watchdog with a one-second limit, for a simulated main thread. The thread responds to
+ * the watchdog if `answers` is true, and uses `per100Ms` milliseconds of CPU time in every 100 ms.
+ * The server is the leader from `leadsFromMs` on.
+ */
 function watched(answers: boolean, per100Ms: number, sleeps = false, leadsFromMs = 0) {
   const clock = new VirtualClock();
   const seen = { hangs: 0, asked: 0 };

@@ -24,11 +24,16 @@ import type { StateMachine } from '../../../src/raft/ports.ts';
 import type { Snapshot, SnapshotData } from '../../../src/raft/types.ts';
 import { nodeClock } from '../../../src/runtime/process/node-clock.ts';
 
-/** A state machine that keeps all applied commands as text. Its snapshot is the list of the commands. */
+/**
+ * A state machine that records applied commands as strings. Its snapshot is the list of commands.
+ */
 class RecordingMachine implements StateMachine {
   readonly commands: string[] = [];
   readonly transitions: Transition[] = [];
-  /** The texts of this server's own proposals. Raft hands them back without their data. */
+  /**
+   * The commands that this server proposed, by ticket. They are kept here because Raft omits the
+   * data when it hands a server its own proposals to apply.
+   */
   readonly own = new Map<Ticket, string>();
   snapshots = 0;
   restores = 0;
@@ -97,7 +102,10 @@ function textOf(data: Buffer): string {
   return data.toString('utf8', 0, data.indexOf(0));
 }
 
-/** A data directory whose log starts with the configuration of `servers`. Without servers the directory is empty. */
+/**
+ * Creates a data directory whose log starts with a configuration of `servers`, or an empty one if
+ * there are none.
+ */
 export async function directoryFor(t: Test, servers: readonly Server[]): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'dqlited-raft-host-'));
   t.teardown(() => rm(directory, { recursive: true, force: true }));
@@ -192,7 +200,7 @@ export class TestServer {
   }
 
   #accepted(socket: Socket): void {
-    // This server has not started yet. The peer connects again later.
+    // This server has not started yet. The peer will reconnect later.
     if (this.#host === undefined) {
       socket.destroy();
       return;
@@ -222,7 +230,10 @@ export class TestServer {
     socket.on('data', onData);
   }
 
-  /** The answer to a CLUSTER or LEADER request: other servers ask for the members with the requests of clients. */
+  /**
+   * Builds the response to a CLUSTER or LEADER request. Servers use these client requests to ask
+   * each other for the members.
+   */
   #answerOf({ kind }: { readonly kind: string }): Buffer {
     const { configuration, leader } = this.host.consensus.latest;
     const writer = new Writer();

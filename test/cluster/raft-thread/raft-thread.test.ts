@@ -46,7 +46,8 @@ t.test('a single voter leads, commits and reads, and keeps its log over a restar
   const status = await server.host.status();
   t.equal(status.raft?.state, 'leader');
   while (((await server.host.status()).raft?.snapshotIndex ?? 0) === 0) {
-    // The snapshot is still being written. Each question lets both threads run.
+    // Poll until the snapshot has been written. The body can be empty, because each status request
+    // gives the main thread and the Raft thread a chance to run.
   }
 
   await server.host.stop();
@@ -116,7 +117,8 @@ t.test(
     const seenBefore = servers.map(({ machine }) => machine.transitions.length);
 
     for (let i = 0; i < 50; i++) leader.propose(`while blocked ${i}`);
-    // The proposals leave at the end of this turn. Then the main thread is blocked for six election timeouts.
+    // Yield once, so that the proposals are sent to the Raft thread. Then block the main thread for
+    // 3 s, which is six election timeouts.
     await new Promise((resolve) => setImmediate(resolve));
     const followers = servers.filter((server) => server !== leader);
     const haveArrived = blockUntil(3000, () =>
@@ -138,7 +140,10 @@ t.test(
   },
 );
 
-/** Blocks this thread for `durationMs`, and then until `done`. Returns false if that takes a minute. */
+/**
+ * Blocks this thread for `durationMs`, and then until `done` returns true. Returns false if that
+ * takes a minute.
+ */
 function blockUntil(durationMs: number, done: () => boolean): boolean {
   const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
   block(durationMs);

@@ -19,15 +19,24 @@ function entryOf(index: number, sizeBytes = 8, ticket?: number): Applied {
   return { entry: { index: index as Index, term, type: 'command', data }, ticket };
 }
 
-/** Both ends of the way between Raft and the main thread, and what has arrived at each. */
+/**
+ * Creates both ends of the channel between Raft and the main thread, and records what each
+ * receives.
+ */
 function bench() {
   const clock = new VirtualClock();
   const [main, raft] = instantChannels(clock);
   const lease = new SharedLease(clock);
-  /** On the main thread: the indexes of entries that came together, or the name of another call. */
+  /**
+   * The calls that the main thread received. A batch of entries is recorded as its indexes, and any
+   * other call by its name.
+   */
   const calls: unknown[] = [];
   const applied: Applied[] = [];
-  /** On the Raft thread: requests, and the bytes of each report. */
+  /**
+   * The messages that the Raft thread received. A request is recorded in full, and a report that
+   * entries were applied is recorded as their size in bytes.
+   */
   const arrived: (RequestEvent | number)[] = [];
   const handedOut: number[] = [];
   const memories = new Set<SharedArrayBuffer>();

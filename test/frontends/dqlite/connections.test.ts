@@ -9,7 +9,7 @@ async function closed(wire: WireConnection): Promise<boolean> {
   return (await wire.receive()).kind === 'closed';
 }
 
-/** A connection whose client has only sent a LEADER request. */
+/** Opens a connection and sends only a LEADER request. */
 async function asking(port: number): Promise<WireConnection> {
   const wire = await WireConnection.connect(port);
   wire.send(Buffer.concat([handshake, request.leader()]));
@@ -50,7 +50,7 @@ t.test('at --max-connections clients get an error, but another server can join',
   for (let i = 0; i < 100; i++) withoutDatabase.push(await asking(port));
   t.ok(await closed(withoutDatabase[0] as WireConnection), 'the oldest connection is closed');
 
-  // The new server is ready when the leader has added it and has sent it the log.
+  // The new server becomes ready once the leader has added it and sent it the log.
   const server = await daemonFor(t, ['--id', '2', '--join', address]);
   t.ok(server.running);
   for (const client of clients) t.same(await client.query('SELECT 1'), [[1n]]);
@@ -84,7 +84,8 @@ t.test('incomplete messages of forty clients stay within --max-client-memory', a
   for (let i = 0; i < 40; i++) clients.push(await SqlConnection.open(port, 'app'));
   const part = Buffer.concat([frame(8, Buffer.alloc(0), 0, 2 ** 20), Buffer.alloc(2 ** 20)]);
   for (const { wire } of clients) wire.send(part);
-  // Seven of these parts, with their headers, fit into 8 MiB.
+  // Only seven of these 1 MiB messages fit in 8 MiB once their headers are counted, so 33 of the 40
+  // clients must be rejected.
   let refused = 0;
   while (refused < 33) {
     const answers = clients.map(({ wire }) => wire.receive(1));

@@ -7,7 +7,7 @@ import { TestAuthority } from '../../support/certificates.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/server-process.ts';
 
-/** Like `fetch`, which does not let a program choose the headers that browsers set. */
+/** Like `fetch`, but can also set the headers that `fetch` reserves for the browser. */
 async function ask(url: string, headers: Record<string, string> = {}) {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     get(url, { headers }, resolve).once('error', reject);
@@ -43,7 +43,8 @@ t.test('a listener for HTTP alone tells the state of the server', async (t) => {
     });
     t.match(rebound, { status: 421, body: { code: 'UNKNOWN_HOST' } });
     t.match(await ask(page, { host: `example.com:${port}` }), { status: 421 });
-    // The own pages, a link that somebody follows, and names that only the own network has.
+    // These requests must be allowed: those from the server's own pages, links that a user follows,
+    // and host names that exist only on the local network.
     t.match(await ask(page, { origin: url }), { status: 200 });
     const link = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' };
     t.match(await ask(page, { ...link, 'sec-fetch-dest': 'document' }), { status: 200 });

@@ -17,7 +17,7 @@ t.test('the port for clients speaks HTTP, too', async (t) => {
     received += bytes;
   });
   for (let answers = 1; answers <= 2; answers++) {
-    // The first letter decides, also when it comes alone.
+    // The first byte selects the protocol, even if it arrives on its own.
     socket.write(head.slice(0, 1));
     await new Promise((resolve) => setImmediate(resolve));
     socket.write(`${head.slice(1)}\r\n`);

@@ -7,7 +7,7 @@ import { LibsqlStream, execute as request } from '../../support/libsql.ts';
 const execute = promisify(execFile);
 const daemon = await daemonFor(t);
 
-/** Sends SQL as a script would do, with curl. */
+/** Sends SQL with curl, as a script would. */
 async function curl(path: string, sql: string, ...flags: string[]): Promise<string> {
   const url = `http://${daemon.address}${path}`;
   return (await execute('curl', ['--silent', '--show-error', '-d', sql, ...flags, url])).stdout;

@@ -18,12 +18,13 @@ t.test(
   async (t) => {
     const server = await daemonFor(t, ['--query-stall-timeout', '200']);
     const base = `http://${server.address}`;
-    // This is more than the buffers of both sockets hold.
+    // More data than both sockets' buffers can hold.
     const body = 'CREATE TABLE t AS SELECT zeroblob(100000) FROM generate_series(1, 200)';
     t.match(await ask(`${base}/app`, { body }), { status: 200 });
     const stall = async (path: string) => {
       const [answer] = await once(get(`${base}/${path}`, { agent: false }), 'response');
-      // A client that does not read cannot see the end, so the kernel is asked about the server's side.
+      // A client that is not reading cannot see the close, so check the server's socket in the
+      // kernel's table.
       const established = new RegExp(
         `:${hex(server.port)} \\w+:${hex(answer.socket.localPort)} 01 `,
       );

@@ -132,13 +132,14 @@ t.test('incomplete messages and unread answers count against the memory for clie
   const [deaf, other] = await Promise.all([1, 2].map(() => HranaSocket.withStream(url)));
   await deaf.value('BEGIN IMMEDIATE');
   deaf.socket.pause();
-  // All requests arrive at once, before the server can slow the client down.
+  // Send all requests at once, before the server can apply backpressure.
   const raw = (deaf.socket as unknown as { _socket: Socket })._socket;
   raw.cork();
   const answers = Array.from({ length: 100 }, () => deaf.value(`SELECT printf('%.1000000c', 'x')`));
   void deaf.value('COMMIT');
   raw.uncork();
-  // The write lock is free when the server has come to the COMMIT, or has cut the connection.
+  // Wait for the write lock of the client that is not reading. It is released once the server
+  // either reaches that client's COMMIT or closes its connection.
   await until(
     async () => (await other.value('DELETE FROM t')) === undefined,
     () => server.log(),

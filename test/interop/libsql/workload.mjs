@@ -1,5 +1,8 @@
-// Like ../http/workload.mjs, for @libsql/client with a token: node workload.mjs FOLDER URL TOKEN [FILE]
-// With a file it only tries to keep a replica there, and prints the error.
+// Like ../http/workload.mjs, but for @libsql/client with a token. Given a FILE, it only tries to
+// sync an embedded replica there, and prints the error.
+//
+// Usage: `node workload.mjs FOLDER URL TOKEN [FILE]`, where FOLDER is the directory with the
+// installed packages.
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

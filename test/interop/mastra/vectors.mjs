@@ -1,4 +1,5 @@
-// Uses Mastra's vector store. After the first half it prints a line and waits for one, so that the test can kill the leader.
+// Exercises Mastra's vector store. Halfway through, it prints a line and waits for input, so that
+// the test can kill the leader.
 import { once } from 'node:events';
 import { LibSQLVector } from '@mastra/libsql';
 
@@ -30,7 +31,8 @@ await store.createIndex({ indexName, dimension: 3 });
 await upsert([0, 20, 45, 90]);
 process.stdout.write('half\n');
 await once(process.stdin, 'data');
-// A read first: a write that is under way when the leader dies may end in doubt.
+// The test has just killed the leader. Start with a read, which is safe to retry, because a write
+// sent during the failover could end with an unknown outcome.
 const before = await nearest();
 await upsert([40, 55, 170]);
 await store.deleteVector({ indexName, id: '20' });

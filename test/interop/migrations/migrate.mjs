@@ -1,4 +1,7 @@
-/** Runs Drizzle's `migrate()` on the database at the URL in the argument, with a migration in the form that drizzle-kit generates. */
+/**
+ * Runs Drizzle's `migrate()` on the database at the given URL, with a migration like those that
+ * drizzle-kit generates.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { createClient } from '@libsql/client';
 import { drizzle } from 'drizzle-orm/libsql';

@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm';
 import { check, index, integer, sqliteTable, text } from 'drizzle-orm/sqlite-core';
 
-/** The CHECK is new, and SQLite can add it only by a rebuild of the table. */
+/** The CHECK constraint is new, and SQLite can add it only by rebuilding the table. */
 export const posts = sqliteTable(
   'posts',
   { id: integer('id').primaryKey(), title: text('title') },

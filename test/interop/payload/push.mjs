@@ -1,6 +1,6 @@
 /**
- * Starts Payload, which pushes its schema to the database at the URL in the first argument. The second one is the default of a column:
- * SQLite can change a default only by a rebuild of the table.
+ * Starts Payload, which pushes its schema to the database whose URL is the first argument. The
+ * second argument is a column default, which SQLite can change only by rebuilding the table.
  */
 import { sqliteAdapter } from '@payloadcms/db-sqlite';
 import { buildConfig, getPayload } from 'payload';

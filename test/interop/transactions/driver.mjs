@@ -1,6 +1,7 @@
 /**
- * Calls `@libsql/client` as the lines on stdin say: driver.mjs PACKAGES SCHEME ADDRESS DATABASE
- * See ../failed-transactions.test.ts for the commands.
+ * Drives `@libsql/client` with commands from stdin, which ../failed-transactions.test.ts describes.
+ *
+ * Usage: `driver.mjs PACKAGES SCHEME ADDRESS DATABASE`
  */
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';

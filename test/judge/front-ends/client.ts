@@ -28,7 +28,7 @@ async function run(target: Target, { sql, args = [], hasRows }: Statement): Prom
   return { changes: Number(rowsAffected), lastId: Number(lastInsertId) };
 }
 
-/** The meaning of an error, by the table in docs/client.md. */
+/** Classifies an error according to the table in docs/client.md. */
 function failureOf(error: unknown): Failure {
   if (!(error instanceof ClientError)) throw error;
   const { code, message, retryable, wire } = error;
@@ -38,7 +38,11 @@ function failureOf(error: unknown): Failure {
   return { outcome: retryable ? 'lost' : 'unknown', error: `${code} ${message}` };
 }
 
-/** A session of our client library: a reserved one, or a client with one connection, which takes its session to the next leader. */
+/**
+ * Runs the test's statements in one session of the client library. This is either a session
+ * obtained from `reserve()`, or a client with a single connection, which carries its session over
+ * to the next leader.
+ */
 export class ClientSessionFrontEnd implements FrontEnd {
   readonly #place: Place;
   readonly #isReserved: boolean;
@@ -61,12 +65,16 @@ export class ClientSessionFrontEnd implements FrontEnd {
     void underWay();
     const told = await runOnConnection(statements, (one) => this.#run(session, one), failureOf);
     if (told.some(isBroken)) await this.endSession();
-    // Outside of reserved sessions a text with several statements is a script, whose failure ends its transaction.
+    // Unless the session was obtained from `reserve()`, the client runs a multi-statement string as
+    // a script, and a failed script rolls back its transaction.
     const isScript = ({ statements }: Told) => !this.#isReserved && statements.length > 1;
     return told.map((one) => ({ ...one, rollsBack: one.outcome === 'failed' && isScript(one) }));
   }
 
-  /** A connection that has inserted nothing has no last id to tell, although the connection before it had one. */
+  /**
+   * Runs a statement. After a reconnect there is no last insert id to report until the new
+   * connection inserts a row, so an id of 0 is treated as unknown.
+   */
   async #run(session: Target, statement: Statement): Promise<Seen> {
     const seen = await run(session, statement);
     return !this.#isReserved && seen.lastId === 0 ? { ...seen, lastId: undefined } : seen;
@@ -80,7 +88,10 @@ export class ClientSessionFrontEnd implements FrontEnd {
   }
 }
 
-/** Calls of our client library outside of sessions, which it repeats by itself. Several statements are one transaction. */
+/**
+ * Drives the client library without a session, in which case the library retries calls itself.
+ * Multiple statements run as one transaction.
+ */
 export class ClientPoolFrontEnd implements FrontEnd {
   readonly hasSession = false;
   readonly #place: Place;
@@ -97,7 +108,8 @@ export class ClientPoolFrontEnd implements FrontEnd {
     const statements = isOne ? asked : [plain('BEGIN IMMEDIATE'), ...asked, plain('COMMIT')];
     const runAll = async (target: Target): Promise<Seen[]> => {
       const seen: Seen[] = isOne ? [] : [{}];
-      // The last id may be that of an earlier call on the same connection.
+      // Discard the last insert id, because it may come from an earlier call on the same pooled
+      // connection.
       for (const one of asked) seen.push({ ...(await run(target, one)), lastId: undefined });
       return seen;
     };

@@ -5,10 +5,10 @@ import { query, type Statement } from '../statements.ts';
 import { type FrontEnd, type Seen, type Told, textOf } from '../told.ts';
 import type { Place } from './place.ts';
 
-/** The script pauses after this query, so that a fault can happen between two of its statements. */
+/** The script pauses after this query, so that a fault can be injected between two statements. */
 const marker = query("SELECT 'half' AS marker");
 
-/** `dqlited sql` with a script on stdin, one statement in each line. */
+/** Drives `dqlited sql` with a script on stdin, one statement per line. */
 export class CommandLineFrontEnd implements FrontEnd {
   readonly hasSession = false;
   readonly #place: Place;
@@ -32,11 +32,11 @@ export class CommandLineFrontEnd implements FrontEnd {
     });
     child.stderr.setEncoding('utf8').on('data', (piece) => {
       err += piece;
-      // After an error the program may wait for the end of its input.
+      // After an error, the program may block until its input is closed.
       if (!goesOn && !err.includes('no leader found yet')) child.stdin.end();
     });
     child.stdin.on('error', () => {});
-    // An error in the first line would not name its line.
+    // Start with a comment, because an error on the first line is reported without a line number.
     child.stdin.write(`-- a script\n${textOf(first)}`);
     const [code] = await once(child, 'close');
     const statements = goesOn ? [...first, ...rest] : first;
@@ -48,7 +48,7 @@ export class CommandLineFrontEnd implements FrontEnd {
   async endSession(): Promise<void> {}
 }
 
-/** Each query prints an array, whose last line ends with a bracket. */
+/** Parses the output. Each query prints a JSON array whose last line ends with a bracket. */
 function seenIn(out: string, statements: readonly Statement[]): Seen[] {
   const printed = out.match(/^\[[\s\S]*?\]$/gm) ?? [];
   return statements.map(({ hasRows }) => {
@@ -57,7 +57,10 @@ function seenIn(out: string, statements: readonly Statement[]): Seen[] {
   });
 }
 
-/** The lines before those that the error names have run. */
+/**
+ * Works out the outcome of each statement of a script from the error message of `dqlited sql`. The
+ * message names the lines that failed, and all lines before those have run.
+ */
 function toldOfError(
   error: string,
   statements: readonly Statement[],

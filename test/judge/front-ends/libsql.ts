@@ -4,21 +4,25 @@ import type { Statement, Value } from '../statements.ts';
 import { type FrontEnd, failureOfHttp, type Seen, type Told, textOf } from '../told.ts';
 import { type HttpAnswer, type Place, post } from './place.ts';
 
-// biome-ignore lint/suspicious/noExplicitAny: the judge finds out whether an answer is right
+// biome-ignore lint/suspicious/noExplicitAny: the judge validates the responses
 type Json = any;
 
 const close = { type: 'close' };
 
-/** Rows that do not fit into the buffers of a connection. */
+/** A query whose result is too large for a connection's buffers. */
 const manyRows = `WITH RECURSIVE c(x) AS (VALUES (1) UNION ALL SELECT x + 1 FROM c WHERE x < 20000)
   SELECT printf('%.*c', 300, 'x') FROM c`;
 
-/** A stream of libSQL's protocol. Each of its requests goes to any server. */
+/** Drives a libSQL stream, sending each request to a random server. */
 export class LibsqlFrontEnd implements FrontEnd {
   readonly #place: Place;
   readonly #usesCursors: boolean;
   #baton: string | null = null;
-  /** After a conflict, a query that the program does not have would change the next answers. */
+  /**
+   * Whether the last request failed with a transaction conflict. If so, this front end skips its
+   * occasional extra query through an abandoned cursor, because that query would change the
+   * responses to the next statements.
+   */
   #hasConflict = false;
 
   constructor(place: Place, usesCursors: boolean) {
@@ -55,7 +59,11 @@ export class LibsqlFrontEnd implements FrontEnd {
     this.#baton = null;
   }
 
-  /** Requests of their own, which run whatever becomes of the others. The first one comes from stored SQL, with the same id in all streams. */
+  /**
+   * Sends each statement as a separate request in one libSQL pipeline, so that it runs even if the
+   * others fail. The first statement is sent with `store_sql`, under an id that every stream
+   * reuses.
+   */
   async #executes(statements: readonly Statement[]): Promise<Told[]> {
     const [{ sql, args }, ...others] = statements.map(stmtOf) as [Json, ...Json[]];
     const results = await this.#pipeline([
@@ -124,7 +132,10 @@ export class LibsqlFrontEnd implements FrontEnd {
     ];
   }
 
-  /** Reads only the line with the baton, as Python's `fetchone()` does. Returns something only when the stream is gone. */
+  /**
+   * Opens a cursor and abandons it after the line with the baton (the stream's continuation token),
+   * as Python's `fetchone()` does. Returns a failure only if the stream was lost.
+   */
   async #dropCursor(): Promise<Told | undefined> {
     const batch = batchOf([{ sql: manyRows }]);
     const answer = await this.#post('cursor', { batch }, (text) => text.includes('\n'));
@@ -142,7 +153,10 @@ export class LibsqlFrontEnd implements FrontEnd {
     return results as Json[];
   }
 
-  /** A baton is good for one request. */
+  /**
+   * Posts a request with the current baton (the stream's continuation token), which is valid for
+   * one request only.
+   */
   #post(path: string, body: object, isEnough?: (text: string) => boolean): Promise<HttpAnswer> {
     const baton = this.#baton;
     this.#baton = null;
@@ -154,7 +168,7 @@ function stmtOf({ sql, args = [] }: Statement) {
   return libsqlStatement(sql, ...args);
 }
 
-/** Each step runs only if the one before it has succeeded. */
+/** Builds a batch in which each step runs only if the previous one succeeded. */
 function batchOf(statements: readonly Statement[]) {
   const steps = statements.map((one, at) => ({
     stmt: stmtOf(one),

@@ -3,12 +3,15 @@ import { plain, type Statement, type Value } from '../statements.ts';
 import { type FrontEnd, failureOfHttp, type Seen, type Told, textOf } from '../told.ts';
 import { type Place, post } from './place.ts';
 
-/** With such a statement in it, a request is not one transaction. */
+/**
+ * The server does not wrap an HTTP request in a single transaction if it contains one of these
+ * statements.
+ */
 const apart = /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|PRAGMA)\b/i;
 
 type Result = Record<string, Value>[] | { rowsAffected: number; lastInsertId: number | null };
 
-/** SQL as the body of a POST. */
+/** Sends SQL in the body of a POST request. */
 export class PlainHttpFrontEnd implements FrontEnd {
   readonly hasSession = false;
   readonly #place: Place;

@@ -13,7 +13,10 @@ import {
 } from '../told.ts';
 import type { Place } from './place.ts';
 
-/** Runs statements on one connection: as one text where they can be, else one by one until one fails. */
+/**
+ * Runs statements on one connection. They are sent as a single string if possible, and otherwise
+ * one at a time, stopping at the first failure.
+ */
 export async function runOnConnection(
   statements: readonly Statement[],
   run: (statement: Statement) => Promise<Seen>,
@@ -32,16 +35,18 @@ export async function runOnConnection(
   return told;
 }
 
-/** Whether an error of dqlite's protocol means that the connection has no database any more. */
+/**
+ * Returns whether a dqlite protocol error means that the connection no longer has an open database.
+ */
 function endsConnection({ outcome, error = '' }: Told): boolean {
   return outcome === 'unknown' || (outcome === 'lost' && !error.startsWith('516 '));
 }
 
-/** dqlite's protocol, spoken by the tests' own implementation. */
+/** Speaks the dqlite protocol through the tests' own implementation of it. */
 export class WireFrontEnd implements FrontEnd {
   readonly #place: Place;
   #connection: SqlConnection | undefined;
-  /** The ids of prepared statements, by their text. */
+  /** Prepared statement ids, keyed by SQL text. */
   readonly #prepared = new Map<string, number>();
 
   constructor(place: Place) {
@@ -86,7 +91,7 @@ export class WireFrontEnd implements FrontEnd {
   }
 }
 
-/** Rows with numbers in place of bigints. */
+/** Converts the bigints in `rows` to numbers. */
 export function valuesOf(rows: readonly (readonly unknown[])[]): Value[][] {
   return rows.map((row) =>
     row.map((value) => (typeof value === 'bigint' ? Number(value) : (value as Value))),

@@ -3,7 +3,7 @@ import t from 'tap';
 import type { Instant } from '../../../src/base/ids.ts';
 import { type LongTurn, TurnWatch, watchTurns } from '../../../src/runtime/process/turn-watch.ts';
 
-/** A thread that the test plays. */
+/** A thread that the test simulates. */
 class PlayedThread {
   readonly watch: TurnWatch;
   #nowMs = 0;
@@ -29,7 +29,7 @@ class PlayedThread {
     return this.#nowMs;
   }
 
-  /** One turn of the event loop. */
+  /** Simulates one event loop turn. */
   turn({ ran = 0, waited = 0, slept = 0 }): void {
     this.#ranMs += ran;
     this.#waitedMs += waited;
@@ -39,7 +39,7 @@ class PlayedThread {
     this.#due.run();
   }
 
-  /** Many short turns of a thread that has work. */
+  /** Simulates many short turns of a busy thread. */
   works(ms: number): void {
     for (const end = this.#nowMs + ms; this.#nowMs < end; ) this.turn({ ran: 1 });
   }
@@ -138,7 +138,7 @@ t.test('a real thread that computes is seen', async (t) => {
   await pause(50);
   const until = performance.now() + 400;
   while (performance.now() < until);
-  // The timers run first.
+  // Let the watch's timer run, so that it notices the long turn.
   await pause(1);
   await nextTurn();
   t.ok(watch.longest.ms >= 150, `${watch.longest.ms} ms`);

@@ -34,7 +34,7 @@ t.test('reading with the addon', { skip: addon === undefined && reason }, async 
   });
 });
 
-/** The tests that every way of reading must pass. */
+/** The tests that every socket reading implementation must pass. */
 async function suite(t: Test, startReading: StartReading): Promise<void> {
   await t.test('all bytes arrive, and received buffers never change', async (t) => {
     const { client, accepted } = await pair(t);
@@ -99,7 +99,8 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     let now = '';
     const { reading, received } = collect(t, startReading, accepted, (text) => {
       if (text !== 'one') return;
-      // The event loop does not turn here, since this call has not returned.
+      // The event loop cannot run until this callback returns, so only `readNow` can receive these
+      // bytes.
       client.write('two');
       for (const end = performance.now() + 5000; now !== 'two' && performance.now() < end; ) {
         now += reading.readNow()?.toString() ?? '';
@@ -189,13 +190,13 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     );
     one.client.write('now');
     two.client.write('now');
-    // Wait until both messages have arrived, without a turn of the event loop. Then one turn finds both sockets readable,
-    // and the first closes the second.
+    // Spin for 20 ms, so that both messages arrive. A single event loop turn then finds both
+    // sockets readable, and the handler that runs first closes the other socket.
     const end = performance.now() + 20;
     while (performance.now() < end);
     await closed;
     t.equal(served.length, 1);
-    // The next socket gets the number of the closed socket. It is read as usual.
+    // The next socket reuses the closed socket's descriptor, and must be read normally.
     const { client, accepted } = await pair(t);
     const { received } = collect(t, startReading, accepted);
     client.write('later');
@@ -208,7 +209,8 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
       const { client, accepted } = await pair(t);
       let other: Socket | undefined;
       const { reading, received } = collect(t, startReading, accepted, () => {
-        // Hand over while `receive` runs, as the session does when it gets CONNECT.
+        // Hand the socket over to another owner from inside the data callback, as a session does
+        // when it receives a peer's CONNECT request.
         other = reading.handOver();
       });
       const closed = new Promise((resolve) => reading.socket.once('close', resolve));
@@ -231,7 +233,7 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
   );
 }
 
-/** Reads a socket. `received` returns all bytes as a text. */
+/** Reads from a socket. `received` returns all bytes so far as a string. */
 function collect(
   t: Test,
   startReading: StartReading,

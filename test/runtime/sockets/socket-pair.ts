@@ -2,7 +2,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import type { Test } from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 
-/** Both ends of a TCP connection. `accepted` is paused, like the sockets of `Listener`. */
+/** Returns both ends of a TCP connection. `accepted` is paused, like the sockets of `Listener`. */
 export async function pair(
   t: Test,
   options: { readonly allowHalfOpen?: boolean } = {},
@@ -23,13 +23,13 @@ export async function pair(
   return { client, accepted };
 }
 
-/** Random bytes, but the same in each run. */
+/** Returns pseudorandom bytes that are the same in every run. */
 export function noise(bytes: number): Buffer {
   const random = seededRandom(7);
   return Buffer.from(Array.from({ length: bytes }, () => random.int(0, 255)));
 }
 
-/** Resolves when `condition` holds. Checks it in each turn of the event loop. */
+/** Resolves when `condition` holds, polling on every event loop turn. */
 export async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -55,7 +55,8 @@ t.test('a buffer may change after `write` has returned true', async (t) => {
   const pieces: Buffer[] = [];
   client.on('data', (bytes) => pieces.push(bytes));
   client.pause();
-  // The client does not read. The kernel takes some megabytes, and then a write has to wait: the loop ends.
+  // The client is not reading, so after the kernel has buffered a few megabytes, a write has to
+  // wait and the loop ends.
   while (writer.bufferedBytes === 0) {
     const bytes = Buffer.alloc(64 * 1024, 1 + (sent.length % 250));
     sent.push(Buffer.from(bytes));

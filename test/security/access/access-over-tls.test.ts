@@ -20,7 +20,7 @@ import { until } from '../../support/until.ts';
 import { frame, handshake, request, text, uint64, WireConnection } from '../../support/wire.ts';
 
 const execute = promisify(execFile);
-/** How long an answer may take. */
+/** How long to wait for a response. */
 const ANSWER_MS = 20_000;
 
 t.setTimeout(300_000);
@@ -47,12 +47,13 @@ for (const name of ['shop', 'payroll']) {
   database.close();
 }
 
-/** The first answer. `closed`: the server has closed the connection without one. */
+/** Returns the first response, or `closed` if the server closed the connection without one. */
 async function answerOf(connection: WireConnection): Promise<string> {
   const received = await connection.receive(ANSWER_MS);
   if (received.kind !== 'message') return received.kind;
   const [type, schema] = received.bytes.subarray(4);
-  // The answer to a script has the failure behind the length of what has run.
+  // A response to a script (type 6, schema 129) can also carry a failure, which comes after an
+  // 8-byte field with the length of the SQL that ran.
   const isScript = type === 6 && schema === 129;
   if (type !== 0 && !isScript) return 'done';
   const { code, message } = failureOf(received.bytes.subarray(isScript ? 16 : 8));

@@ -8,7 +8,7 @@ const [root, otherRoot, unknownRoot] = await Promise.all(['a', 'b', 'c'].map((on
 const own = await issue('server', { by: root });
 const credentials = { cert: own.pem, key: own.key, ca: root.pem + otherRoot.pem };
 
-// These are all the same intermediate CA, with one name and one key.
+// These certificates are all for the same intermediate CA, with the same name and key.
 const long = await issue('intermediate', { by: root, isCa: true, days: 100 });
 const reissue = (by: Issued, days: number) =>
   issue(long.name, { by, days, isCa: true, keys: long.keys });
@@ -17,7 +17,7 @@ const crossSigned = await reissue(otherRoot, 200);
 const stray = await reissue(unknownRoot, 300);
 const leaf = await issue('shop', { by: long });
 
-/** Lets the acceptor wait for a client. The returned function does the client's handshake. */
+/** Has the acceptor wait for a client. The returned function performs the client's handshake. */
 async function accepting(t: Test, acceptor: TlsAcceptor) {
   const { accepted, client: socket } = await pair(t);
   const secured = new Promise<[TLSSocket, TlsClient]>((resolve, reject) => {

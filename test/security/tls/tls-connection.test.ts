@@ -21,7 +21,10 @@ const { texts } = await authority.issue('server', true);
 const acceptor = new TlsAcceptor(texts);
 const { addon, reason } = loadNativeAddon();
 
-/** The network behind a client. It passes encrypted bytes on, or holds them for the test to send as it likes. */
+/**
+ * The transport beneath a TLS client. It forwards the encrypted bytes, or holds them for the test
+ * to send as it likes.
+ */
 class Network extends Duplex {
   readonly socket: Socket;
   #held: Buffer[] | undefined;
@@ -34,7 +37,7 @@ class Network extends Duplex {
     socket.on('error', () => {});
   }
 
-  /** The encrypted bytes of what the client writes in `act`. They are not sent. */
+  /** Returns the encrypted bytes that the client writes during `act`, without sending them. */
   async capture(act: (done: () => void) => void): Promise<Buffer> {
     const held: Buffer[] = [];
     this.#held = held;
@@ -53,7 +56,10 @@ class Network extends Duplex {
   }
 }
 
-/** Both ends of a TLS connection whose handshake is over, and the sockets below them. The client has sent "first ". */
+/**
+ * Returns both ends of an established TLS connection, and their underlying sockets. The client has
+ * sent "first ".
+ */
 async function tlsPair(t: Test, maxVersion: SecureVersion = 'TLSv1.3') {
   const { accepted: below, client: socket } = await pair(t);
   const network = new Network(socket.setNoDelay());
@@ -72,7 +78,9 @@ async function tlsPair(t: Test, maxVersion: SecureVersion = 'TLSv1.3') {
   return { client, network, accepted, below, recordOf };
 }
 
-/** A connection that is read. `received` returns the bytes behind "first " as a text. */
+/**
+ * Returns a connection that is being read. `received` returns the bytes after "first " as a string.
+ */
 async function readPair(t: Test, startReading: StartReading, onReceived = (_all: string) => {}) {
   const ends = await tlsPair(t);
   let text = '';
@@ -94,7 +102,7 @@ function writerFor(reading: Reading, drained = () => {}): TlsWriter {
   return writer;
 }
 
-/** Repeats `look` without a turn of the event loop, until it returns true. */
+/** Calls `look` until it returns true, without yielding to the event loop. */
 function spinUntil(look: () => boolean): void {
   for (const end = performance.now() + 30_000; !look() && performance.now() < end; );
 }
@@ -124,7 +132,7 @@ t.test('reading with the addon', { skip: addon === undefined && reason }, async 
     const records = new addon.TlsRecords(finished, -1);
     t.throws(() => new addon.TlsRecords(finished, -1), /no such TLS connection/);
     await once(accepted.destroy(), 'close');
-    // Node frees the connection in the next turn.
+    // Wait one more event loop turn, in which Node.js frees the TLS connection.
     await new Promise((resolve) => setImmediate(resolve));
     t.equal(records.send(Buffer.from('too late')), -1);
     t.equal(records.decrypt(noise(100), 0, 100, Buffer.alloc(100)), 0);
@@ -159,7 +167,8 @@ t.test('reading with the addon', { skip: addon === undefined && reason }, async 
   await t.test('`readNow` does not overtake bytes that were read for another call', async (t) => {
     const streams = ['', ''];
     let isFirstCall = true;
-    // The first request of either client starts a statement of the other one, which sends more meanwhile.
+    // Whichever connection is served first, its handler sends more data on the other connection and
+    // reads it with `readNow`, as a long statement does when it checks for an interrupt.
     const serving = (own: number) => (all: string) => {
       streams[own] += all;
       if (!isFirstCall) return;
@@ -183,7 +192,7 @@ t.test('reading with the addon', { skip: addon === undefined && reason }, async 
   });
 });
 
-/** The tests that every way of reading must pass. */
+/** The tests that every socket reading implementation must pass. */
 async function suite(t: Test, startReading: StartReading): Promise<void> {
   await t.test('each of eight connections gets its own bytes, with pauses at random', async (t) => {
     const random = seededRandom(5);
@@ -243,7 +252,8 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
 
   await t.test('a request that arrives together with close_notify is answered', async (t) => {
     const ends = await readPair(t, startReading, (all) => {
-      // Short answers leave when the requests of this turn are served.
+      // Respond in a microtask, because the server likewise sends short responses only after it has
+      // served all the requests of the current event loop turn.
       queueMicrotask(() => writer.write(Buffer.from(`answer to ${all}`)));
     });
     const { client, network, errors, closed } = ends;
@@ -277,7 +287,8 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
     const { network, received, recordOf, errors, closed } = await readPair(t, startReading);
     const damaged = await recordOf('damaged');
     damaged[8] ^= 1;
-    // This client does not react to the alert.
+    // Bypass the TLS client so that it does not react to the alert. The server must close the
+    // connection on its own.
     const alerted = once(network.socket.removeAllListeners('data'), 'data');
     network.socket.write(Buffer.concat([damaged, await recordOf('behind it')]));
     await Promise.all([alerted, closed]);
@@ -293,7 +304,7 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
       t.equal(old.reading.tlsRecords?.send(Buffer.from('too late')) ?? -1, -1);
       await old.closed;
       old.network.socket.destroy();
-      // The next connection gets the same descriptor. The old reading must not touch it.
+      // The next connection reuses the descriptor, and the old reader must not touch it.
       const next = await readPair(t, startReading);
       old.reading.pause();
       writer.write(Buffer.from('too late'));
@@ -348,7 +359,8 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
       missingBytes += length;
       if (writer.write(bytes)) bytes.fill(0);
     };
-    // Without a turn the client reads nothing. So each round fills the buffers of the kernel, in the middle of a record.
+    // The client cannot read until the event loop runs, so each round fills the kernel's buffers in
+    // the middle of a record.
     for (let round = 1; round <= 3; round++) {
       await new Promise((resolve) => setImmediate(resolve));
       while (writer.bufferedBytes === 0) write(random.int(1, 60_000));
@@ -357,7 +369,7 @@ async function suite(t: Test, startReading: StartReading): Promise<void> {
       await until(() => missingBytes === 0 && writer.bufferedBytes === 0);
       t.equal(drained, round);
     }
-    // No later write pushes the last bytes out.
+    // The last bytes must be flushed even though no later write follows.
     await new Promise((resolve) => setImmediate(resolve));
     while (writer.bufferedBytes === 0) write(50_000);
     await until(() => missingBytes === 0);

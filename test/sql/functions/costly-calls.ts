@@ -1,12 +1,14 @@
-/** The most expensive calls that we know of each added function, for a test and for a benchmark. */
+/** The most expensive known calls of each added function, shared by a test and a benchmark. */
 export interface CostlyCall {
   readonly name: string;
   readonly what: string;
   /** SQL for the value of the column `input.v`. */
   readonly input: string;
-  /** An expression with the call. `i` differs from call to call, which defeats caches. */
+  /** Builds an expression that makes the call. `i` varies between calls to defeat caching. */
   readonly call: (i: number | string) => string;
-  /** The input cannot make a call expensive, so many calls fit between two checks of the time. */
+  /**
+   * Set if no input can make the call expensive, so that many calls fit between two time checks.
+   */
   readonly isCheap?: true;
 }
 
@@ -23,7 +25,10 @@ const pattern = (what: string, input: string): CostlyCall => ({
   call: (i) => `'' REGEXP v || ${i}`,
 });
 
-/** One size just below that at which a call moves to an SQL thread at once, and one far above. */
+/**
+ * Builds the call with two input sizes: 900 kB, just below the size at which a call moves to an SQL
+ * thread immediately, and 8 MB, far above it.
+ */
 const withLongText = (name: string, unit: string, call: string): CostlyCall[] =>
   [900_000, 8_000_000].map((bytes) => ({
     name,
@@ -83,7 +88,9 @@ export const costlySchema = [
   `INSERT INTO vectors VALUES (${floats})`,
 ];
 
-/** A thousand calls in one row. SQLite itself checks the time only between rows. */
+/**
+ * Builds a query with a thousand calls in one row. SQLite itself checks the time only between rows.
+ */
 export function thousandCalls({ call }: CostlyCall): string {
   const columns = Array.from({ length: 1000 }, (_, i) => `typeof(${call(i)})`);
   return `SELECT ${columns.join()} FROM input`;

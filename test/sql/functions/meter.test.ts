@@ -7,7 +7,10 @@ import { Database } from '../../../src/vfs/versions/database.ts';
 import { Harness } from '../../gateway/harness.ts';
 import { costlyCalls, costlySchema, thousandCalls } from './costly-calls.ts';
 
-/** A connection on which SQLite's own progress handler never runs, so only functions check. */
+/**
+ * Opens a connection on which SQLite itself never calls the progress handler, so that the handler
+ * runs only when dqlited's SQL functions call it.
+ */
 function open(limits = {}) {
   const engine = loadEngine('sqlite-wasm', { stepsPerCheck: 2 ** 30, ...limits })();
   const store = new PageStore();
@@ -23,7 +26,10 @@ function open(limits = {}) {
       while (database.speculativeCount > 0) database.commitOldest();
     }
   };
-  /** Calls `check` for the checks of functions. Page reads check too, but pass no argument. */
+  /**
+   * Installs `check` as the progress handler, but only for calls that come from SQL functions. Page
+   * reads also call the handler, and are recognized by passing no argument.
+   */
   const onCheck = (check) =>
     connection.onProgress((isLong) => isLong !== undefined && check(isLong));
   return { engine, onCheck, run };
@@ -50,7 +56,8 @@ t.test('no function does more than one costly call without checking the time', a
     onCheck(() => false);
     run('DELETE FROM input');
     run(`INSERT INTO input VALUES (${costly.input})`);
-    // As on the main thread, a statement gets three checks and no long step.
+    // As on the main thread, interrupt the statement at the third progress check, or as soon as a
+    // function announces that it is about to do a long computation (`isLong`).
     let checks = 0;
     onCheck((isLong) => isLong || ++checks >= 3);
     t.throws(() => run(thousandCalls(costly)), /interrupted/, title);
@@ -125,7 +132,8 @@ t.test('a long call leaves the main thread, wherever the schema hides it', async
     `CREATE TABLE t (v); CREATE VIEW w AS SELECT ${call} FROM t;
       CREATE TRIGGER r AFTER INSERT ON t BEGIN SELECT * FROM w; END`,
   ]) {
-    // The statement has all the time it wants, so only the announcement can move it.
+    // The main thread's time budget is ample here, so the statement moves to an SQL thread only if
+    // the function announces in advance that it will take long.
     const harness = new Harness({ moving: 'long', limits: { budgetMs: 1000 } });
     const client = await harness.open();
     await client.exec(`${schema}; CREATE TABLE other (v); BEGIN; INSERT INTO other VALUES (1)`);

@@ -10,7 +10,7 @@ const parts =
     /\s+/,
   );
 
-/** Random patterns that re2js accepts, with its compiled form of each. */
+/** Yields random patterns that re2js accepts, each with its compiled form. */
 function* patterns(count) {
   const random = seededRandom(1);
   const pick = (items) => items[random.int(0, items.length - 1)];
@@ -24,7 +24,8 @@ function* patterns(count) {
       found++;
       yield { compiled, pattern, texts };
     } catch {
-      // Most random patterns have a syntax error.
+      // Skip the pattern if re2js rejects it, as it does most random patterns because of syntax
+      // errors.
     }
   }
 }

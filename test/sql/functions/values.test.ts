@@ -34,7 +34,9 @@ t.test('vector_top_k returns rowids when a column has the name _rowid_', async (
 
 t.test('the upgrade steps repair what the soundex of 0.2.0 has stored', async (t) => {
   const client = await new Harness().open();
-  // The schema first computes the value of 0.2.0, and is then made to call the function.
+  // Recreate a database from release 0.2.0, whose `soundex` computed M460 for 'Müller'. First store
+  // that value by means of a stand-in expression, and then rewrite the schema to call the real
+  // function.
   const old = "iif(name = 'Müller', 'M460', '')";
   await client.exec(`CREATE TABLE t (name, sound AS (${old}) STORED);
     CREATE INDEX computed ON t (${old}); CREATE INDEX stored ON t (sound); INSERT INTO t VALUES ('Müller');

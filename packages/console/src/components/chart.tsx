@@ -2,10 +2,10 @@ import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
 
-/** One line of a chart. */
+/** One data series in a chart. */
 export interface Line {
   readonly label: string;
-  /** The name of a custom property in the style sheet. */
+  /** The name of the CSS custom property that holds the line's colour. */
   readonly colour: string;
   readonly dashed?: boolean;
   readonly values: readonly (number | undefined)[];
@@ -13,23 +13,26 @@ export interface Line {
 
 interface ChartProps {
   readonly title: string;
-  /** Seconds since 1970. */
+  /** Unix timestamps, in seconds. */
   readonly times: readonly number[];
   readonly lines: readonly Line[];
-  /** Prints a value for the axis and for the legend. */
+  /** Formats a value for the axis and the legend. */
   readonly print: (value: number) => string;
 }
 
 const HEIGHT_PX = 190;
-/** The chart shows at least this much time, so that the first seconds do not fill it. */
+/**
+ * The minimum time span of the x-axis, so that the first few samples are not stretched across the
+ * chart.
+ */
 const SHOWN_SECONDS = 60;
 
-/** Values over the last minutes. */
+/** A time-series chart of the last few minutes. */
 export function Chart({ lines, print, times, title }: ChartProps) {
   const place = useRef<HTMLDivElement>(null);
   const chart = useRef<uPlot | undefined>(undefined);
   const scheme = matchMedia('(prefers-color-scheme: dark)').matches;
-  // The colours are read once, so a change of the scheme makes another chart.
+  // The colours are read only once, so recreate the chart when the colour scheme changes.
   useEffect(() => {
     const element = place.current;
     if (element === null) return;
@@ -115,7 +118,7 @@ function optionsOf(
   };
 }
 
-/** With seconds only where the axis needs them. */
+/** Formats a tick on the time axis. Seconds are omitted if all ticks fall on whole minutes. */
 function clockOf(seconds: number, all: readonly number[]): string {
   const text = new Date(seconds * 1000).toLocaleTimeString([], { hour12: false });
   return all.every((at) => at % 60 === 0) ? text.slice(0, 5) : text;

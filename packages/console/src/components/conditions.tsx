@@ -1,7 +1,7 @@
 import type { Live } from '../live.ts';
 import { capital, titleOf, toneOf } from '../state.ts';
 
-/** Everything that needs an operator, the most urgent first. */
+/** Lists the conditions that need an operator's attention, most urgent first. */
 export function Conditions({ conditions }: Pick<Live, 'conditions'>) {
   if (conditions.length === 0) return null;
   return (
@@ -31,7 +31,7 @@ export function Conditions({ conditions }: Pick<Live, 'conditions'>) {
   );
 }
 
-/** The server puts commands between backticks. */
+/** Renders text between backticks as code. The server marks commands this way. */
 function WithCode({ text }: { text: string }) {
   const parts = text.split('`');
   return <>{parts.map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}</>;

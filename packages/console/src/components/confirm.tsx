@@ -1,11 +1,11 @@
 import { Dialog, type DialogProps } from './dialog.tsx';
 
 interface ConfirmProps extends Pick<DialogProps, 'title' | 'action' | 'run' | 'close'> {
-  /** What happens then, in a sentence. */
+  /** A sentence that describes the consequences. */
   readonly text: string;
 }
 
-/** Asks before something is done that cannot be taken back, and shows why it has failed. */
+/** Asks for confirmation before an irreversible action, and shows the error if the action fails. */
 export function Confirm({ text, ...dialog }: ConfirmProps) {
   return (
     <Dialog {...dialog} isDangerous>

@@ -8,12 +8,12 @@ import { tags } from '@lezer/highlight';
 import { useEffect, useRef } from 'preact/hooks';
 
 interface EditorProps {
-  /** The text at the beginning. Afterwards the editor has its own. */
+  /** The initial text. After that, the editor manages its own state. */
   readonly text: string;
-  /** Tables with their columns, for completion. */
+  /** The tables and their columns, for autocompletion. */
   readonly schema: SQLNamespace;
   readonly changed: (text: string) => void;
-  /** Called for Ctrl+Enter, with the selected text if there is any. */
+  /** Called on Ctrl+Enter with the selection, or with the whole text if nothing is selected. */
   readonly run: (text: string) => void;
 }
 
@@ -53,8 +53,8 @@ function languageOf(schema: SQLNamespace) {
 }
 
 /**
- * An editor for SQL. It is in a shadow tree: there its styles are allowed by the content security policy, which forbids them in the
- * page.
+ * An SQL editor. It lives in a shadow DOM, because the content security policy allows its styles
+ * there but not in the main document.
  */
 export function Editor({ changed, run, schema, text }: EditorProps) {
   const place = useRef<HTMLDivElement>(null);
@@ -92,7 +92,7 @@ export function Editor({ changed, run, schema, text }: EditorProps) {
     });
     const made = new EditorView({ state, root, parent: root });
     view.current = made;
-    // On a phone the keyboard would cover the results.
+    // Do not focus the editor on a phone, where the on-screen keyboard would cover the results.
     if (matchMedia('(hover: hover)').matches) made.focus();
     return () => made.destroy();
   }, []);
@@ -105,8 +105,8 @@ export function Editor({ changed, run, schema, text }: EditorProps) {
 }
 
 /**
- * Typed text replaces the selected text. The browser itself would give it the style of that text, in an attribute that the content
- * security policy forbids.
+ * Handles typing over a selection. The browser's default would copy the selection's style into an
+ * inline attribute, which the content security policy forbids.
  */
 const replaceSelected = EditorView.domEventHandlers({
   beforeinput({ data, inputType, isComposing }, view) {

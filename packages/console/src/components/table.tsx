@@ -1,28 +1,28 @@
 import type { ComponentChildren } from 'preact';
 
-/** One column of a table. */
+/** The definition of a table column. */
 export interface Column<Row> {
   readonly title: string;
-  /** Numbers are at the right. */
+  /** Whether the column holds numbers, which are right-aligned. */
   readonly isNumber?: boolean;
-  /** Not shown on a phone. */
+  /** Whether to hide the column on phones. */
   readonly minor?: boolean;
-  /** Buttons. On a phone they are below the other cells. */
+  /** Whether the column holds buttons, which phones show below the other cells. */
   readonly isAction?: boolean;
   readonly cell: (row: Row) => ComponentChildren;
 }
 
 interface TableProps<Row> {
-  /** For people who do not see the table. */
+  /** The accessible name, for screen readers. */
   readonly label: string;
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string | number;
-  /** Shown instead of a table without rows. */
+  /** The message to show if there are no rows. */
   readonly empty: string;
 }
 
-/** A table that scrolls sideways by itself when it is too wide. */
+/** A table that scrolls horizontally if it is too wide for the page. */
 export function Table<Row>({ columns, empty, keyOf, label, rows }: TableProps<Row>) {
   if (rows.length === 0) return <p class="quiet">{empty}</p>;
   const classOf = ({ isAction, isNumber, minor }: Column<Row>): string =>

@@ -20,11 +20,14 @@ interface TableInfo {
   readonly kind: string;
   readonly sql: string;
   readonly rows: string;
-  /** For a shadow table, the virtual table that keeps its content there. */
+  /**
+   * If this is a shadow table (one in which a virtual table stores its data), the name of that
+   * virtual table.
+   */
   readonly owner: string | undefined;
 }
 
-/** One database: its tables, its file, and how clients reach it. */
+/** The page for one database, with its tables, downloads and connection details. */
 export function DatabasePage({ database, sizeBytes, status, mayImport }: DatabasePageProps) {
   const [tables, setTables] = useState<readonly TableInfo[]>();
   const [problem, setProblem] = useState<string>();
@@ -130,7 +133,7 @@ export function DatabasePage({ database, sizeBytes, status, mayImport }: Databas
   );
 }
 
-/** Lists the tables at once, and then counts their rows one after the other. */
+/** Shows the list of tables immediately, and then fills in their row counts one at a time. */
 async function readTables(
   database: string,
   signal: AbortSignal,
@@ -149,7 +152,9 @@ async function readTables(
     return { name, kind, sql, rows: '…', owner };
   });
   show(tables);
-  // Folded tables and views, which may be slow, do not hold up the counts of ordinary tables.
+  // Count the rows of ordinary tables first. Shadow tables, which store the data of virtual tables,
+  // are hidden in a collapsed section of the page, and views may be slow to count. Neither should
+  // delay the counts of ordinary tables.
   const rank = ({ kind }: TableInfo): number => ['shadow', 'view'].indexOf(kind);
   for (const [at, table] of [...tables.entries()].sort(([, a], [, b]) => rank(a) - rank(b))) {
     tables = tables.with(at, { ...table, rows: await countOf(database, table.name, signal) });
@@ -162,7 +167,8 @@ async function countOf(database: string, table: string, signal: AbortSignal): Pr
     const [result] = await runSql(database, [`SELECT count(*) FROM ${quoted(table)}`], signal);
     return number(Number(result?.rows[0]?.map(textOf)));
   } catch (error) {
-    // A view can outlive its tables. Its own page tells the error.
+    // Counting the rows of a view fails if its tables have been dropped. Show a dash here; the
+    // error appears on the view's own page.
     if (error instanceof ScriptStopped) return '–';
     throw error;
   }

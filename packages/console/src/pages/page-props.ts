@@ -1,11 +1,11 @@
 import type { Viewer } from '../api.ts';
 import type { Live } from '../live.ts';
 
-/** The properties of every page. */
+/** The props that every page receives. */
 export interface PageProps {
   readonly live: Live;
   readonly viewer: Viewer;
-  /** The parts of the address behind the name of the page. */
+  /** The route segments that follow the page's name. */
   readonly rest: readonly string[];
   readonly parameters: URLSearchParams;
 }

@@ -1,11 +1,14 @@
 import { bytes } from '../format.ts';
 import type { StoredValue } from './values.ts';
 
-/** Hexadecimal digits of a blob that are shown. */
+/** The number of hex digits shown for a blob. */
 const SHOWN_DIGITS = 24;
 const SHOWN_CHARACTERS = 200;
 
-/** A value in one line. Its type shows in its style, so NULL differs from the text "NULL". */
+/**
+ * Renders a value on one line. The style reflects its type, so NULL is distinguishable from the
+ * string "NULL".
+ */
 export function ValueText({ value: { type, text, bytes: size, isCut } }: { value: StoredValue }) {
   if (type === 'null') return <span class="value null">NULL</span>;
   if (type === 'blob') {

@@ -4,14 +4,14 @@ import type { View } from './view.ts';
 
 interface GridProps {
   readonly shown: Shown;
-  /** The text of the button that opens a row. */
+  /** The label of the button that opens a row. */
   readonly action: string;
   readonly sortBy: (sort: View['sort']) => void;
   /** @param column the index of the column that was clicked */
   readonly open: (row: Row, column?: number) => void;
 }
 
-/** The rows of one page. A cell lights up when its value changes. */
+/** Shows one page of rows. A cell flashes when its value changes. */
 export function Grid({ shown: { table, view, rows }, action, sortBy, open }: GridProps) {
   const { sort, page, pageSize } = view;
   const nextSort = (column: string): View['sort'] => {
@@ -63,7 +63,8 @@ export function Grid({ shown: { table, view, rows }, action, sortBy, open }: Gri
               </button>
             </td>
             {row.values.map((value, at) => (
-              // A new key makes a new element, which starts the animation again.
+              // The key includes the number of times that the cell's value has changed. A new key
+              // recreates the element, which restarts its flash animation.
               <td
                 key={`${at} ${row.changes[at]}`}
                 class={`cell ${alignments[at]} ${row.changes[at] ? 'changed' : ''}`}

@@ -1,6 +1,6 @@
 import type { Column, Description } from './description.ts';
 
-/** The columns of a table, and the SQL of the table, its indexes and its triggers. */
+/** Shows a table's columns, and the SQL that defines the table, its indexes and its triggers. */
 export function Schema({ table: { columns, definitions } }: { table: Description }) {
   return (
     <aside class="schema" aria-label="Schema">
@@ -28,7 +28,7 @@ export function Schema({ table: { columns, definitions } }: { table: Description
   );
 }
 
-/** The declaration of a column in a few words. */
+/** Summarizes a column's type and constraints. */
 export function traitsOf(column: Column): string {
   const { type, isKey, isNotNull, isGenerated, defaultSql, references } = column;
   return [

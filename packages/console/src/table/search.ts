@@ -1,14 +1,14 @@
 import { type Fragment, joined, textFragment } from './values.ts';
 
-/** No letter with an upper and a lower case has a higher code point. */
+/** The highest code point of any letter that has case variants. */
 const LAST_CASED_CODE_POINT = 0x1e943;
 
-/** All letters that have a case, by their folded form. The first search builds the table. */
+/** All cased letters, grouped by their case-folded form. Built on the first search. */
 let lettersByFold: ReadonlyMap<string, readonly string[]> | undefined;
 
 /**
- * A condition that holds when a value contains the text, in any case. SQLite's LIKE and lower() know only the case of ASCII
- * letters, so a GLOB pattern lists the variants of each letter.
+ * Returns an SQL condition for a case-insensitive substring match. SQLite's LIKE and lower() fold
+ * only ASCII letters, so this uses a GLOB pattern that lists each letter's variants.
  */
 export function containsSql(valueSql: string, text: string): Fragment {
   const pattern = `*${Array.from(text, globOf).join('')}*`;
@@ -19,17 +19,22 @@ export function containsSql(valueSql: string, text: string): Fragment {
   const matches = joined([
     `(CAST(${valueSql} AS TEXT) GLOB`,
     textFragment(pattern),
-    // GLOB stops at the first NUL, and instr() does not.
+    // GLOB ignores everything after the first NUL in a value, so also search with instr(), which
+    // does not.
     'OR',
     containsInAsciiCase(text),
     ')',
   ]);
   if (part === '') return matches;
-  // GLOB is slow, so it gets only the values that contain a part of the text. AND would evaluate both sides.
+  // GLOB is slow, so first run a cheap instr() check for `part`, a substring of the search text.
+  // Use CASE rather than AND, because AND would evaluate the GLOB even if that check fails.
   return joined(['CASE WHEN', containsInAsciiCase(part), 'THEN', matches, 'ELSE 0 END']);
 }
 
-/** The longest part of the text whose every spelling lower() can match. */
+/**
+ * Returns the longest substring whose case variants can all be matched with SQLite's ASCII-only
+ * lower().
+ */
 function longestPlainPart(text: string): string {
   let longest = '';
   let part = '';
@@ -47,13 +52,16 @@ function globOf(character: string): string {
   return '*?['.includes(character) ? `[${character}]` : character;
 }
 
-/** Returns undefined for a character that has no case. */
+/** Returns a character's case variants, or undefined if it has none. */
 function variantsOf(character: string): readonly string[] | undefined {
   lettersByFold ??= groupLetters();
   return lettersByFold.get(folded(character));
 }
 
-/** The round trip through upper case unites σ with ς, and i with ı. Turkish İ joins them by losing its dot. */
+/**
+ * Case-folds a letter. Converting to upper case unifies σ with ς, and i with ı. Removing the
+ * combining dot also unifies Turkish İ with i.
+ */
 function folded(letter: string): string {
   return letter.toLowerCase().toUpperCase().replace('I\u0307', 'I');
 }

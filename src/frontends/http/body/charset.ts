@@ -7,12 +7,16 @@ import { inSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError, malformed } from '../http-error.ts';
 
-/** Bodies that declare these are not converted. A decoder would take ASCII for Windows-1252. */
+/**
+ * Bodies in these charsets need no conversion. ASCII is included because a decoder would treat that
+ * label as Windows-1252.
+ */
 const likeUtf8 = /^(utf-?8|(us-)?ascii)$/i;
 
 /**
- * A body as UTF-8 without a byte order mark. It is converted when its first bytes show another encoding, or when `Content-Type`
- * declares one. Other bodies are not checked here: see `firstInvalidByte`.
+ * Returns the body as UTF-8 without a byte order mark. It is transcoded if its first bytes or its
+ * `Content-Type` indicate another encoding. Other bodies are not validated here (see
+ * `firstInvalidByte`).
  * @throws HttpError
  */
 export function inUtf8(
@@ -34,7 +38,7 @@ export function inUtf8(
   return inSlices(converted(body, charset, memory));
 }
 
-/** The offset of the first byte that is no UTF-8. Undefined: there is none. */
+/** Returns the offset of the first invalid UTF-8 byte, or undefined if there is none. */
 export function* firstInvalidByte(bytes: Buffer): Work<number | undefined> {
   for (let start = 0; start < bytes.length; ) {
     const end = characterStart(bytes, start + PIECE_BYTES);
@@ -50,7 +54,7 @@ export function* firstInvalidByte(bytes: Buffer): Work<number | undefined> {
   return undefined;
 }
 
-/** The answer to bytes that are no UTF-8. */
+/** Returns the error for a body that is not valid UTF-8. */
 export function notUtf8(line: number): HttpError {
   return malformed(
     `line ${line} has bytes that are no UTF-8: save the text as UTF-8, or declare its encoding, like "Content-Type: text/plain; charset=windows-1252"`,
@@ -77,7 +81,7 @@ function decoderOf(charset: string): ChunkDecoder {
   throw unsupported(`this server cannot read the charset ${charset.toUpperCase()}: send UTF-8`);
 }
 
-/** @param piece undefined at the end of the text */
+/** @param piece undefined to flush the decoder at the end of the input */
 function decoded(decoder: ChunkDecoder, piece: Buffer | undefined): string {
   try {
     return decoder.decode(piece);

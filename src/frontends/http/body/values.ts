@@ -3,20 +3,23 @@ import type { Work } from '../../../runtime/slices/time-slice.ts';
 import { malformed } from '../http-error.ts';
 import { NumberLiteral } from './json-parser.ts';
 
-/** SQLite's limit for the parameters of a statement. */
+/** SQLite's limit on the number of parameters in a statement. */
 const MAX_PARAMETERS = 32_766;
 
-/** Base64 is decoded in pieces of this length. */
+/** Base64 is decoded in chunks of this length. */
 const PIECE_LENGTH = 64 * 1024;
 
-/** @throws HttpError when a statement cannot have so many values */
+/** @throws HttpError if `count` exceeds the parameter limit */
 export function checkValueCount(count: number): void {
   if (count > MAX_PARAMETERS) {
     throw malformed(`a statement can have ${MAX_PARAMETERS} values, not ${count}`);
   }
 }
 
-/** A text of JSON that UTF-8 can hold. @throws HttpError */
+/**
+ * Checks that a JSON string has no lone surrogates, which UTF-8 cannot encode.
+ * @throws HttpError
+ */
 function wholeText(text: string): string {
   if ((text as string & { isWellFormed(): boolean }).isWellFormed()) return text;
   throw malformed(
@@ -24,7 +27,10 @@ function wholeText(text: string): string {
   );
 }
 
-/** A text of JSON as SQL. @throws HttpError */
+/**
+ * Validates a JSON string for use as SQL.
+ * @throws HttpError
+ */
 export function sqlText(text: string): string {
   if (!text.includes('\0')) return wholeText(text);
   throw malformed(
@@ -32,27 +38,33 @@ export function sqlText(text: string): string {
   );
 }
 
-/** A text as a parameter. @throws HttpError */
+/**
+ * Converts a string to a parameter value.
+ * @throws HttpError
+ */
 export function textValue(text: string): Value {
   return { type: text.includes('\0') ? 'textWithNul' : 'text', value: wholeText(text) };
 }
 
-/** An integer of 64 bits, from its digits. Undefined for any other text. */
+/** Parses a decimal 64-bit integer. Returns undefined for any other string. */
 export function integerValue(digits: string): Value | undefined {
   if (!/^-?\d{1,19}$/.test(digits)) return undefined;
   const value = BigInt(digits);
   return BigInt.asIntN(64, value) === value ? { type: 'integer', value } : undefined;
 }
 
-/** A blob from base64: also in the alphabet for URLs, without padding, or in lines. @throws HttpError */
+/**
+ * Decodes a base64 blob. The URL-safe alphabet, missing padding and line breaks are all accepted.
+ * @throws HttpError
+ */
 export function* blobValue(base64: string): Work<Value> {
   const bytes = Buffer.allocUnsafe(Math.ceil((base64.length * 3) / 4));
   let length = 0;
-  /** Characters that wait for the rest of their group of four. */
+  /** The characters left over from the previous chunk, at most one group of four. */
   let rest = '';
   for (let at = 0; at < base64.length; at += PIECE_LENGTH) {
     const piece = rest + base64.slice(at, at + PIECE_LENGTH).replace(/\s+/g, '');
-    // The last group stays behind, because only it may have padding.
+    // Hold back the last group, since it is the only one that may contain padding.
     const groups = piece.slice(0, Math.max(0, (piece.length - 1) & ~3));
     if (/[^\w+/-]/.test(groups)) throw notBase64();
     length += bytes.write(groups, length, 'base64');
@@ -64,7 +76,7 @@ export function* blobValue(base64: string): Work<Value> {
   return { type: 'blob', value: bytes.subarray(0, length) };
 }
 
-/** A value of a client for a message: short, whatever it is. */
+/** Formats any client-supplied value as a short string for an error message. */
 export function shown(value: unknown): string {
   if (value instanceof NumberLiteral) return value.text.slice(0, 40);
   if (typeof value === 'object' && value !== null) return Array.isArray(value) ? '[…]' : '{…}';

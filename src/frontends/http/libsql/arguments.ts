@@ -7,10 +7,10 @@ import type { Ran, RowsReader } from '../../../sessions/wire-session.ts';
 import { HttpError } from '../http-error.ts';
 
 /**
- * Runs a statement by libSQL's rules for arguments: too many positional ones are an error, and
- * EXPLAIN needs none. Named ones may go unused, because programs pass whole objects. A misspelled
- * name still fails, since its parameter has no value.
- * @throws as `runBound`
+ * Runs a statement with libSQL's rules for arguments: surplus positional arguments are an error,
+ * and EXPLAIN needs no arguments. Named arguments may go unused, because programs often pass whole
+ * objects. A misspelled name still fails, since its parameter is left without a value.
+ * @throws the same errors as `runBound`
  */
 export async function runStatement(
   session: ClientSession,

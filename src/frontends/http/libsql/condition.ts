@@ -4,21 +4,27 @@ import { fieldsOf, listOf } from './input.ts';
 
 export type StepOutcome = 'ok' | 'error' | 'skipped';
 
-/** How far a batch has come. */
+/** The state of a running batch, against which conditions are evaluated. */
 export interface Progress {
   readonly outcomes: readonly StepOutcome[];
   readonly inTransaction: boolean;
 }
 
-/** Whether a step of a batch runs. */
+/** Decides whether a step of a batch runs. */
 export type Condition = (progress: Progress) => boolean;
 
 const always: Condition = () => true;
 
-/** The terms of one condition. Clients write two or three. `jsonLimits` bounds how deep they are nested. */
+/**
+ * The maximum number of terms in one condition. Real clients use two or three. `jsonLimits` bounds
+ * the nesting depth.
+ */
 const MAX_TERMS = 10_000;
 
-/** The condition of a step, which may be missing, and the number of its terms. @throws HttpError */
+/**
+ * Parses a step's optional condition, and counts its terms.
+ * @throws HttpError
+ */
 export function conditionFrom(input: unknown): { condition: Condition; terms: number } {
   const counted = { condition: always, terms: 0 };
   if (input !== undefined && input !== null) counted.condition = nestedFrom(input, counted);

@@ -1,10 +1,12 @@
 import { NumberLiteral } from '../body/json-parser.ts';
 import { HttpError, malformed } from '../http-error.ts';
 
-/** A JSON object that a client has sent. */
+/** An unvalidated JSON object from a client. */
 export type Fields = { readonly [field: string]: unknown };
 
-/** The most requests of a pipeline, and steps of a batch. docs/http.md states the limit. */
+/**
+ * The maximum number of requests in a pipeline or steps in a batch, as documented in docs/http.md.
+ */
 const MAX_ITEMS = 1_000_000;
 
 /** @throws HttpError */

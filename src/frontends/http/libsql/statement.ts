@@ -11,7 +11,10 @@ export interface Statement extends Bound {
   readonly wantsRows: boolean;
 }
 
-/** The text in `sql`, or the stored one that `sql_id` names. @throws HttpError */
+/**
+ * Returns the inline `sql`, or the stored SQL that `sql_id` refers to.
+ * @throws HttpError
+ */
 export function sqlFrom(input: unknown, stored: StoredTexts): string {
   const { sql, sql_id: id } = fieldsOf(input, 'a statement');
   return typeof sql === 'string' ? sqlText(sql) : stored.get(id);

@@ -3,15 +3,15 @@ import { shown } from '../body/values.ts';
 import { HeldMemory, memoryUsedUp } from '../held-memory.ts';
 import { malformed } from '../http-error.ts';
 
-/** The memory of a stored text beside its characters. */
+/** The memory overhead of one entry, excluding its characters. */
 const ENTRY_BYTES = 100;
 
 const noTexts: ReadonlyMap<unknown, string> = new Map();
 
-/** The SQL texts that the client of a stream has stored, by the ids that it has given them. */
+/** The SQL strings that a stream's client has stored, keyed by the ids that it chose. */
 export class StoredTexts {
   readonly #all: ClientMemory;
-  /** Made with the first text: most streams store none. */
+  /** Created lazily, since most streams store nothing. */
   #texts: Map<unknown, string> | undefined;
   #memory: HeldMemory | undefined;
   #areEvicted = false;
@@ -28,7 +28,7 @@ export class StoredTexts {
     throw malformed(`there is no stored SQL text with the id ${shown(id)}`);
   }
 
-  /** @throws HttpError when the memory for clients is used up */
+  /** @throws HttpError if client memory is exhausted */
   set(id: unknown, sql: string): void {
     if (typeof id !== 'number' && typeof id !== 'string')
       throw malformed('sql_id must be a number');
@@ -50,12 +50,12 @@ export class StoredTexts {
     this.#memory?.free(memoryOf(id, sql));
   }
 
-  /** The texts by their ids. */
+  /** The stored SQL strings, keyed by id. */
   get all(): ReadonlyMap<unknown, string> {
     return this.#texts ?? noTexts;
   }
 
-  /** Call it when the stream ends. */
+  /** Releases all entries. Call it when the stream is closed. */
   clear(): void {
     this.#texts?.clear();
     this.#memory?.free();

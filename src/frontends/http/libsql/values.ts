@@ -13,7 +13,10 @@ import { blobValue, integerValue, shown, textValue } from '../body/values.ts';
 import { malformed } from '../http-error.ts';
 import { type Fields, fieldsOf, textOf } from './input.ts';
 
-/** Reads a value of the libSQL protocol. @throws HttpError */
+/**
+ * Decodes a value of the libSQL protocol.
+ * @throws HttpError
+ */
 export function* valueFrom(input: unknown): Work<Value> {
   const fields = fieldsOf(input, 'a value');
   const value =
@@ -41,7 +44,7 @@ function scalarFrom({ type, value }: Fields): Value {
   throw malformed(`a value has an unknown type, or no value of its type: ${shown(type)}`);
 }
 
-/** Writes a value as JSON, as the libSQL protocol has it. */
+/** Encodes a value in the JSON format of the libSQL protocol. */
 export function valueText(value: Value): Text {
   switch (value.type) {
     case 'null':
@@ -59,7 +62,7 @@ export function valueText(value: Value): Text {
   }
 }
 
-/** A text as a JSON string. */
+/** Encodes a string as JSON, in chunks if it is long. */
 export function stringText(text: string): Text {
   if (text.length <= PIECE_LENGTH) return JSON.stringify(text);
   return enclosed(
@@ -69,7 +72,7 @@ export function stringText(text: string): Text {
   );
 }
 
-/** Bytes in Base64 as libSQL writes it, without padding. */
+/** Encodes bytes as unpadded base64, as libSQL does. */
 export function base64Text(bytes: Extract<Value, { type: 'blob' }>['value']): Text {
   return encodedText(encodedBytes(bytes, 'base64'), withoutPadding);
 }
@@ -79,7 +82,7 @@ function withoutPadding(base64: string): string {
   return padding < 0 ? base64 : base64.slice(0, padding);
 }
 
-/** JSON has no word for infinity, but readers take numbers that are too large for it. */
+/** JSON has no literal for infinity, but parsers read an out-of-range number as infinity. */
 function floatText(value: number): string {
   if (Number.isFinite(value)) return String(value);
   return value > 0 ? '1e999' : '-1e999';

@@ -2,7 +2,7 @@ import { type RowFormat, rowFormats } from '../../../formats/row-printers.ts';
 import type { Exchange } from '../exchange.ts';
 import { malformed } from '../http-error.ts';
 
-/** The header `Content-Type` of each format. */
+/** The `Content-Type` of each format. */
 export const contentTypes: { readonly [Format in RowFormat]: string } = {
   json: 'application/json',
   arrays: 'application/json',
@@ -11,14 +11,17 @@ export const contentTypes: { readonly [Format in RowFormat]: string } = {
   table: 'text/plain; charset=utf-8',
 };
 
-/** The formats that `Accept` can ask for. Among those that fit one wildcard, the first wins. */
+/** The formats that `Accept` can select. If a wildcard matches several, the first one wins. */
 const offers = [
   { format: 'json', ranges: ['application/json', 'application/*', '*/*'] },
   { format: 'csv', ranges: ['text/csv', 'text/*', '*/*'] },
   { format: 'table', ranges: ['text/plain', 'text/*', '*/*'] },
 ] as const;
 
-/** The format that `?format=` names, or else the header `Accept`. @throws HttpError */
+/**
+ * Returns the format selected by `?format=`, or else by the `Accept` header.
+ * @throws HttpError
+ */
 export function formatOf({ query, request }: Exchange): RowFormat {
   const wanted = query.get('format')?.toLowerCase();
   if (wanted === undefined) return acceptedFormat(request.headers.accept);
@@ -28,8 +31,8 @@ export function formatOf({ query, request }: Exchange): RowFormat {
 }
 
 /**
- * The format with the highest weight in a header `Accept`. Among equal weights a type wins over a wildcard, and then the earlier
- * one. A client that accepts none of the formats gets JSON.
+ * Returns the format with the highest weight in an `Accept` header. Ties go to an exact type over a
+ * wildcard, and then to the one listed first. If no format is acceptable, the client gets JSON.
  */
 function acceptedFormat(header = '*/*'): RowFormat {
   if (header === '*/*' || header === 'application/json') return 'json';

@@ -12,20 +12,26 @@ import type { Ran } from '../../../sessions/wire-session.ts';
 import { statisticsText } from '../libsql/result.ts';
 import { base64Text } from '../libsql/values.ts';
 
-/** `libsql` is the answer to `{"statements": […]}`, the first HTTP API of libSQL's server. */
+/**
+ * `libsql` is the response format for `{"statements": […]}`, the original HTTP API of libSQL's
+ * server.
+ */
 export type ResultFormat = RowFormat | 'libsql';
 
-/** Prints the result of one statement: its rows, or what it has changed. */
+/** Prints the result of one statement, which is either its rows or its change counts. */
 export interface ResultPrinter extends Pick<RowPrinter, 'begin' | 'row'> {
   end(ran: Ran): Promise<void>;
 }
 
-/** Call it when the statement begins. */
+/**
+ * Creates the printer for one statement. Call it when the statement starts, because it may time the
+ * statement.
+ */
 export function resultPrinter(format: ResultFormat, target: RowTarget): ResultPrinter {
   return format === 'libsql' ? new LibsqlPrinter(target) : new RowsOrCounts(format, target);
 }
 
-/** Several results in such a format make a JSON array. */
+/** Returns true for formats in which several results are combined into a JSON array. */
 export function isJson(format: ResultFormat): boolean {
   return format === 'json' || format === 'arrays' || format === 'libsql';
 }

@@ -6,18 +6,23 @@ import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
 
 /**
- * Counts how much of an answer is in memory, against its own limit and against the memory for clients. The rows of a write arrive
- * when it is committed, too late to refuse it. So they may exceed the limits, once: --max-returning-size bounds them.
+ * Tracks the size of the buffered part of a response, and enforces both the response size limit and
+ * the client memory limit. The rows that a write returns (RETURNING) arrive only after it has
+ * committed, when it is too late to reject it. One such result per response may therefore exceed
+ * these limits, and is bounded by --max-returning-size instead.
  */
 export class AnswerSize {
   readonly #limitBytes: number;
   readonly #memory: HeldMemory;
   #bytes = 0;
   #bytesBefore = 0;
-  /** How much of the memory the running statement has taken. */
+  /** The memory taken by the running statement. */
   #taken = 0;
   #sql = '';
-  /** The memory was used up too late to refuse a statement. No further one may run. */
+  /**
+   * Set if memory ran out when it was too late to reject the statement. No further statement may
+   * run.
+   */
   #refusal: unknown;
 
   constructor(limitBytes: number, memory: HeldMemory) {
@@ -25,7 +30,10 @@ export class AnswerSize {
     this.#memory = memory;
   }
 
-  /** Call it before a statement runs. @throws HttpError when there is no room for the rows of this write */
+  /**
+   * Must be called before each statement.
+   * @throws HttpError if there is no room for the rows that a write would return
+   */
   begin(sql: string): void {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (this.#bytes > this.#limitBytes && hasKeyword(sql, 'RETURNING'))
@@ -35,7 +43,11 @@ export class AnswerSize {
     this.#sql = sql;
   }
 
-  /** @throws HttpError when a read makes the answer too large: its result does not count then */
+  /**
+   * Counts `bytes` of output toward the size of the response.
+   * @throws HttpError if the current statement is a read and makes the response too large. That
+   * statement's output is then deducted from the size again
+   */
   add(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes > this.#limitBytes && this.#isRead()) {
@@ -44,7 +56,7 @@ export class AnswerSize {
     this.#taken += this.#take(bytes);
   }
 
-  /** Counts text of the answer that is no row and cannot be left out, such as an error. */
+  /** Accounts for output other than rows that cannot be omitted, such as an error. */
   keep(bytes: number): void {
     try {
       this.#memory.take(bytes);
@@ -53,7 +65,10 @@ export class AnswerSize {
     }
   }
 
-  /** Counts rows while `send` gives them to a client, which may be slow. @throws as `add` */
+  /**
+   * Accounts for rows while `send` delivers them to a possibly slow client.
+   * @throws the same errors as `add`
+   */
   async whileSending({ rows }: Rows, send: () => Promise<void>): Promise<void> {
     let bytes = 0;
     for (const row of rows) for (const value of row) bytes += lengthOf(value);
@@ -65,7 +80,7 @@ export class AnswerSize {
     }
   }
 
-  /** Returns how much was taken. */
+  /** Returns the number of bytes actually taken. */
   #take(bytes: number): number {
     if (this.#refusal !== undefined) return 0;
     try {
@@ -85,7 +100,11 @@ export class AnswerSize {
     throw error;
   }
 
-  /** Statements that control a transaction have no rows, and must not fail for the few bytes of their counts. */
+  /**
+   * Returns true if the current statement is a read, and can therefore be rejected for making the
+   * response too large. Statements such as BEGIN and COMMIT don't count as reads, because they
+   * return no rows and must not fail over the few bytes that their result adds.
+   */
   #isRead(): boolean {
     const sql = this.#sql;
     return !mayWrite(sql) && transactionControlOf(sql) === undefined && !beginsReadOnly(sql);

@@ -14,17 +14,23 @@ import { statementsFrom, valuesInUrl } from '../plain/statements.ts';
 import type { Route } from '../route.ts';
 import { subscribe } from './subscribe.ts';
 
-/** The dependencies of the routes for live queries. */
 export interface LiveRoutesDependencies {
   readonly queries: LiveQueries;
   readonly sessions: Sessions;
   readonly subscriptions: Subscriptions;
 }
 
-/** Proxies close a connection that is silent for a minute. */
+/**
+ * The default, minimum and maximum heartbeat interval. The default is under a minute, because
+ * proxies close connections that are idle for that long.
+ */
 const HEARTBEAT_MS = { usual: 30_000, least: 100, most: 3_600_000 } as const;
 
-/** Live queries. The path always names the database, because `POST /live` runs SQL on the database "live". GET is for `EventSource`. */
+/**
+ * Returns the routes for live queries. There is no route for the default database, because `POST
+ * /live` already means running SQL on a database called "live". The GET routes exist for browsers'
+ * `EventSource`, which cannot send a POST.
+ */
 export function liveRoutes(deps: LiveRoutesDependencies): readonly Route[] {
   const handle = (exchange: Exchange): Promise<void> => answerLive(exchange, deps);
   return ['/db/:database/live', '/:database/live'].flatMap((path): Route[] => [
@@ -60,7 +66,7 @@ async function answerLive(exchange: Exchange, deps: LiveRoutesDependencies): Pro
   });
 }
 
-/** @throws HttpError unless the request has one statement, which only reads */
+/** @throws HttpError unless the request holds exactly one read-only statement */
 async function selectOf(exchange: Exchange, maxStatementBytes: number): Promise<Bound> {
   const statement =
     exchange.request.method === 'POST'
@@ -82,7 +88,10 @@ function inUrl(exchange: Exchange): Bound {
   return { sql: sqlText(sql), values: valuesInUrl(exchange), named: noNames };
 }
 
-/** `format=patch` may follow `format=typed`: see `patchFormatQuery`. */
+/**
+ * Parses the `format` query parameter. Clients that want patches may send it twice, as
+ * `format=typed&format=patch`, to stay compatible with older servers (see `patchFormatQuery`).
+ */
 function formatOf({ query }: Exchange): { format: ResultFormat; takesPatches: boolean } {
   const [first = 'json', second] = query.getAll('format').map((name) => name.toLowerCase());
   if (first === 'patch' || (first === 'typed' && second === 'patch')) {

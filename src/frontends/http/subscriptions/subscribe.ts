@@ -15,30 +15,43 @@ import { type Frame, LineWriter } from './line-writer.ts';
 export interface Subject {
   readonly kind: SubscriptionKind;
   readonly database: string;
-  /** Of a live query. */
+  /** The SQL of a live query. */
   readonly sql?: string;
 }
 
-/** The answer to a subscription. */
+/** The response stream of a subscription. */
 export interface Stream {
-  /** Aborted at the end: the client has left or has lost its rights, an operator has ended it, or the server stops. */
+  /**
+   * Aborted when the client disconnects or loses its permissions, an operator kills the
+   * subscription, or the server shuts down.
+   */
   readonly signal: AbortSignal;
-  /** The status of the answer has left. */
+  /** Whether the response status has been sent. */
   readonly hasBegun: boolean;
   /**
-   * Sends one JSON value, which has no line feed. Resolves when there is room for the next one, and
-   * rejects after the end. Until then the caller accounts for the memory of `json`.
+   * Sends one JSON value, which must not contain a newline. Resolves when there is room for the
+   * next one, and rejects if the subscription has ended. Until the promise settles, the caller must
+   * account for the memory of `json`.
    */
   send(json: Buffer): Promise<void>;
-  /** The same for `count` values with their frames, which count against --max-client-memory. */
+  /**
+   * Like `send`, but for `count` values that are already framed. They count against
+   * --max-client-memory.
+   */
   sendLines(lines: Buffer, count: number): Promise<void>;
-  /** @param id of the server-sent event: a browser that connects again sends the last one as `Last-Event-ID` */
+  /**
+   * @param id the id of the server-sent event. A reconnecting browser sends the last one back as
+   * `Last-Event-ID`
+   */
   frame(id: string | undefined): Frame;
-  /** Shows the client and proxies that the connection lives, with something that readers skip. The answer has begun then. */
+  /**
+   * Sends filler that readers ignore, to show the client and any proxies that the connection is
+   * alive. This starts the response.
+   */
   heartbeat(): void;
 }
 
-/** How often the rights of a client are checked while nothing is sent to it. */
+/** How often an idle subscriber's permissions are rechecked. */
 const CHECK_MS = 1000;
 
 const memoryMessages: readonly string[] = [
@@ -48,15 +61,19 @@ const memoryMessages: readonly string[] = [
 
 const subscribed = new WeakSet<ServerResponse>();
 
-/** Such an answer ends by itself with the rights of its client, and tells the reason. */
+/**
+ * Returns true if the response belongs to a subscription. A subscription ends itself, and reports
+ * the reason, when the client loses its permissions.
+ */
 export function isSubscription(response: ServerResponse): boolean {
   return subscribed.has(response);
 }
 
 /**
- * Answers with the lines that `produce` sends, for as long as the client may read the database. An error before the first line is an
- * ordinary answer with its status. A later one is the last line: `{"error":{"code":…,"message":…}}`.
- * @param produce has to end when `Stream.signal` is aborted
+ * Streams the lines that `produce` sends, for as long as the client may read the database. An error
+ * before the first line becomes an ordinary error response. A later one is sent as the last line:
+ * `{"error":{"code":…,"message":…}}`.
+ * @param produce must return when `Stream.signal` is aborted
  * @throws HttpError
  */
 export async function subscribe(
@@ -104,7 +121,7 @@ class HttpSubscription implements Stream, Subscription {
   readonly #subscriptions: Subscriptions;
   readonly #writer: LineWriter;
   readonly #ending = new AbortController();
-  /** Of the database, as rights spell it. */
+  /** The database name, in the encoding that `Rights` uses. */
   readonly #name: string;
 
   constructor(exchange: Exchange, subscriptions: Subscriptions, subject: Subject) {
@@ -124,7 +141,10 @@ class HttpSubscription implements Stream, Subscription {
     return this.#writer.stalledSince !== undefined;
   }
 
-  /** @throws HttpError when the client may not read the database, or the server takes no more subscriptions */
+  /**
+   * @throws HttpError if the client may not read the database, or the server accepts no more
+   * subscriptions
+   */
   open(): void {
     this.#checkRights();
     this.signal.throwIfAborted();
@@ -167,7 +187,10 @@ class HttpSubscription implements Stream, Subscription {
     if (!this.signal.aborted) this.#writer.heartbeat();
   }
 
-  /** Ends the subscription of a client that has lost its rights, or has read nothing for --query-stall-timeout. */
+  /**
+   * Ends the subscription if the client has lost its permissions or has read nothing for
+   * --query-stall-timeout.
+   */
   check(): void {
     this.#checkRights();
     const { clock, limits } = this.#subscriptions.shared;
@@ -200,7 +223,7 @@ class HttpSubscription implements Stream, Subscription {
   }
 }
 
-/** A lack of memory is BUSY, which subscribers retry, whichever limit was reached. */
+/** Reports every kind of memory exhaustion as BUSY, which subscribers retry. */
 function subscriptionFailureOf(error: unknown): HttpError {
   const lacksMemory =
     error instanceof LiveMemoryFull ||

@@ -3,15 +3,22 @@ import type { Shared } from '../../../gateway/sessions/shared.ts';
 import type { Waiter } from '../../../sql/waiter.ts';
 import { HttpError } from '../http-error.ts';
 
-/** An election takes less. After this time a reader of a feed had better try another server. */
+/**
+ * How long to wait for a leader. This is longer than an election takes, so if there is still no
+ * leader by then, the client is better off trying another server.
+ */
 const leaderWaitMs = 5000;
 const retryMs = 50;
-/** A follower that has heard its leader for this time without getting a proof follows a C server, or is far behind. */
+/**
+ * How long a follower that knows its leader waits for confirmation that it is up to date. If none
+ * arrives, either the leader is a C dqlite server or the follower is lagging far behind.
+ */
 const proofWaitMs = 500;
 
 /**
- * Waits until this server has applied every acknowledged write. Resolves with false if its leader cannot tell which those are: then the
- * server has applied at least the entry `index`.
+ * Waits until this server has applied every acknowledged write, and resolves to true. If the leader
+ * cannot confirm that the server is up to date, it waits only until the log has been applied up to
+ * `index`, and resolves to false.
  * @throws HttpError
  */
 export async function untilCurrent(
@@ -39,7 +46,10 @@ export async function untilCurrent(
   }
 }
 
-/** Returns a function that throws when this server has been without a leader at each call for some seconds. */
+/**
+ * Returns a check to be called repeatedly. It throws once there has been no leader for several
+ * seconds.
+ */
 export function leaderCheck(shared: Shared): () => void {
   let missingSince: number | undefined;
   return () => {
